@@ -18,6 +18,8 @@ namespace {
 constexpr uint32_t kInlineBytesMax = 8 * 1024;  // longer commands are the entry's payload
 constexpr uint64_t kOutstandingMax = 4096;      // proposals not yet answered
 constexpr uint64_t kAskAgainNs = 1'000'000'000;
+// A larger state is rewritten less often, so that its cost for each entry stays the same.
+constexpr uint64_t kStateBytesPerLogByte = 2;
 constexpr int kStatusSeconds = 5;
 
 struct Head {  // of an entry; then the command when it is not in the payload
@@ -329,7 +331,8 @@ void MetaNode::State::checkpoint_wanted() {
 }
 
 void MetaNode::State::want_snapshot() {
-  const bool many = delivered >= wanted_at + options.snapshot_entries;
+  const bool many = delivered >= wanted_at + options.snapshot_entries &&
+                    wal->head_position() >= wanted_head + newest.bytes / kStateBytesPerLogByte;
   // Not at every entry while the WAL stays full: only once a snapshot would free something.
   const bool full = wal->used_bytes() > wal->capacity_bytes() / 2 &&
                     delivered > std::max(wanted_at, newest.index) &&
@@ -399,6 +402,7 @@ void MetaNode::State::turn() {
     reads.erase(reads.begin() + static_cast<ptrdiff_t>(i));
   }
   if (fetching && now > fetch_deadline_ns) fetching = false;  // offered again by the leader
+  if (!fetching) fetched.abandon();
 }
 
 // ---- snapshots
@@ -435,7 +439,6 @@ void MetaNode::State::snapshot_saved(Snapshot snapshot) {
   newest = std::move(snapshot);
   const auto blob = replica::decode_group_blob(newest.blob);
   doubted = blob.ok() && blob->damaged;
-  serving_index = 0;
   serving.clear();
   replica->checkpointed({{kGroup, newest.index}});
   release_log();

@@ -39,7 +39,7 @@ struct Options {
   bool rescue = false;     // with bootstrap: it is not new, and somebody still has it
   bool join = false;       // an empty directory: the cluster is there, and does not know this id
   uint64_t wal_bytes = 256u << 20;
-  uint64_t snapshot_entries = 20'000;  // a snapshot is asked for after so many applied entries
+  uint64_t snapshot_entries = 20'000;  // at least, between snapshots, unless the WAL fills
 };
 
 enum class EventType : uint8_t {

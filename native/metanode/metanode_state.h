@@ -130,12 +130,11 @@ struct MetaNode::State final : replica::StateMachine, io::Listener {
 
   // Follower side of a state transfer.
   StoreId fetching_from;
-  std::string fetched;
+  StateWriter fetched{".fetched.new"};
   bool fetching = false;
   uint64_t fetch_deadline_ns = 0, fetch_after_ns = 0, doubt_until_ns = 0;
   // Leader side.
-  Index serving_index = 0;
-  std::string serving;
+  std::map<StoreId, StateReader> serving;  // by follower
 
   ~State();
   Outcome open();
@@ -168,8 +167,9 @@ struct MetaNode::State final : replica::StateMachine, io::Listener {
   void want_snapshot();
   void checkpoint_wanted() override;
   void ask_chunk(Index index, uint64_t offset);
-  void serve_chunk(wire::Connection* connection, wire::Frame& frame);
+  void serve_chunk(const StoreId& peer, wire::Connection* connection, wire::Frame& frame);
   void take_chunk(wire::Connection* connection, wire::Frame& frame);
+  void fetch_later(const Error& error);
   void install(const ChunkReply& reply, const replica::GroupBlob& theirs);
   void doubt_no_more();
   void look_at_device();

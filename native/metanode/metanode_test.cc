@@ -60,5 +60,39 @@ TEST(MetaNode, ThreeMembersWithTheirThreads) {
   for (const auto& member : members) member->stop();
 }
 
+TEST(MetaNode, ALargerStateIsRewrittenLessOften) {
+  const auto rewrites = [](size_t state_bytes) {
+    io::TemporaryDirectory directory;
+    Options options;
+    options.directory = directory.path;
+    options.secret.assign(32, std::byte{7});
+    options.wal_bytes = 64u << 20;
+    options.bootstrap = true;
+    options.snapshot_entries = 5;
+    options.id.bytes.fill(1);
+    options.listen = free_address();
+    options.members.push_back({options.id, options.listen});
+    const auto node = std::move(*MetaNode::open(options));
+    node->start();
+    size_t count = 0;
+    Event last;
+    EXPECT_TRUE(eventually([&] {
+      for (const Event& event : node->poll(100)) {
+        if (event.type == EventType::kCommitted) last = event;
+        if (event.type != EventType::kSnapshotWanted) continue;
+        ++count;
+        EXPECT_TRUE(node->snapshot_begin(last.index, last.term));
+        EXPECT_TRUE(node->snapshot_write(std::vector<std::byte>(state_bytes)));
+        EXPECT_TRUE(node->snapshot_commit());
+      }
+      if (node->status().last == last.index) node->propose(std::string(64 << 10, 'x'));
+      return last.index >= 34;
+    }));
+    return count;
+  };
+  EXPECT_EQ(rewrites(100), 6u);
+  EXPECT_EQ(rewrites(3u << 20), 2u);
+}
+
 }  // namespace
 }  // namespace curve::metanode

@@ -4,9 +4,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
+#include <utility>
 
 #include "native/base/bytes.h"
 #include "native/base/crc32c.h"
@@ -17,7 +19,6 @@ namespace {
 
 constexpr uint32_t kMagic = 0x504E5343;  // "CSNP"
 constexpr uint32_t kVersion = 1;
-constexpr const char* kPartial = ".new";  // a state file that is being written
 
 Error failure(const std::string& what, const std::string& path) {
   return {Code::kIo, "cannot " + what + " " + path + ": " + std::strerror(errno) +
@@ -53,6 +54,18 @@ Result<std::string> read_file(const std::string& path) {
   return out;
 }
 
+Outcome check_state(const Snapshot& snapshot) {
+  StateReader reader;
+  std::vector<std::byte> piece;
+  uint64_t offset = 0;
+  do {
+    piece.resize(std::min(kStatePieceBytes, snapshot.bytes - offset));
+    if (auto read = reader.read(snapshot, offset, piece); !read) return read;
+    offset += piece.size();
+  } while (offset < snapshot.bytes);
+  return {};
+}
+
 }  // namespace
 
 bool sync_directory(const std::string& directory) {
@@ -62,68 +75,98 @@ bool sync_directory(const std::string& directory) {
   return good;
 }
 
-SnapshotFiles::~SnapshotFiles() {
-  if (fd_ >= 0) ::close(fd_);
+Outcome StateReader::read(const Snapshot& snapshot, uint64_t offset, std::span<std::byte> into) {
+  const int fd = ::open(snapshot.path.c_str(), O_RDONLY | O_CLOEXEC);
+  if (fd < 0) return failure("open", snapshot.path);
+  const off_t size = ::lseek(fd, 0, SEEK_END);
+  size_t done = 0;
+  while (done < into.size()) {
+    const ssize_t got =
+        ::pread(fd, into.data() + done, into.size() - done, static_cast<off_t>(offset + done));
+    if (got < 0 && errno == EINTR) continue;
+    if (got < 0) {
+      Error error = failure("read", snapshot.path);
+      ::close(fd);
+      return error;
+    }
+    if (got == 0) break;
+    done += static_cast<size_t>(got);
+  }
+  ::close(fd);
+  if (offset == 0) {
+    index_ = snapshot.index;
+    checked_bytes_ = crc_ = 0;
+  }
+  bool intact = done == into.size() && static_cast<uint64_t>(size) == snapshot.bytes;
+  if (intact && index_ == snapshot.index && offset == checked_bytes_) {
+    crc_ = base::crc32c(into, crc_);
+    checked_bytes_ += done;
+    intact = checked_bytes_ < snapshot.bytes || crc_ == snapshot.crc;
+  }
+  if (intact) return {};
+  return Error{Code::kCorrupt, snapshot.path + ": its " + std::to_string(size) +
+                                   " bytes do not match the checksum in `snapshot`"};
+}
+
+void StateWriter::abandon() {
+  if (fd_ < 0) return;
+  ::close(fd_);
+  fd_ = -1;
+  ::unlink((written_.path + suffix_).c_str());
+  written_ = {};
 }
 
 // What could not be written gives its space back.
-Error SnapshotFiles::give_up(const std::string& what) {
-  Error error = failure(what, path_);
-  if (fd_ >= 0) ::close(fd_);
-  fd_ = -1;
-  ::unlink((path_ + kPartial).c_str());
+Error StateWriter::give_up(const std::string& what) {
+  Error error = failure(what, written_.path);
+  abandon();
   return error;
 }
 
-Outcome SnapshotFiles::begin(Index at, Term term) {
-  if (fd_ >= 0) ::close(fd_);
-  index = at;
-  term_ = term;
-  bytes_ = 0;
-  crc_ = 0;
-  path_ = directory + "/state-" + std::to_string(at);
-  fd_ = ::open((path_ + kPartial).c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-  if (fd_ < 0) return failure("create", path_);
+Outcome StateWriter::begin(const std::string& directory, Index at, Term term) {
+  abandon();
+  written_ = {};
+  written_.index = at;
+  written_.term = term;
+  written_.path = directory + "/state-" + std::to_string(at);
+  fd_ = ::open((written_.path + suffix_).c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+  if (fd_ < 0) return failure("create", written_.path);
   return {};
 }
 
-Outcome SnapshotFiles::write(std::span<const std::byte> data) {
+Outcome StateWriter::write(std::span<const std::byte> data) {
   if (fd_ < 0) return Error{Code::kInvalid, "snapshot_write without snapshot_begin"};
   if (!write_all(fd_, data)) return give_up("write");
-  bytes_ += data.size();
-  crc_ = base::crc32c(data, crc_);
+  // Starts the writeback, so that finish() has little to wait for. Its fsync reports any failure.
+  (void)::sync_file_range(fd_, static_cast<off_t>(written_.bytes), 0, SYNC_FILE_RANGE_WRITE);
+  written_.bytes += data.size();
+  written_.crc = base::crc32c(data, written_.crc);
   return {};
 }
 
-Result<Snapshot> SnapshotFiles::finish() {
+Result<Snapshot> StateWriter::finish() {
+  if (fd_ < 0) return Error{Code::kInvalid, "snapshot_commit without snapshot_begin"};
   if (::fsync(fd_) != 0) return give_up("make durable");
+  if (::rename((written_.path + suffix_).c_str(), written_.path.c_str()) != 0 ||
+      !sync_directory(std::filesystem::path(written_.path).parent_path()))
+    return give_up("name");
   ::close(fd_);
   fd_ = -1;
-  if (::rename((path_ + kPartial).c_str(), path_.c_str()) != 0 || !sync_directory(directory))
-    return give_up("name");
-  Snapshot snapshot;
-  snapshot.index = index;
-  snapshot.term = term_;
-  snapshot.bytes = bytes_;
-  snapshot.crc = crc_;
-  snapshot.path = path_;
-  return snapshot;
+  return std::exchange(written_, {});
 }
 
+Outcome SnapshotFiles::begin(Index at, Term term) {
+  index = at;
+  return writer_.begin(directory, at, term);
+}
+
+Outcome SnapshotFiles::write(std::span<const std::byte> data) { return writer_.write(data); }
+
 Result<Snapshot> SnapshotFiles::commit(std::span<const std::byte> blob) {
-  if (fd_ < 0) return Error{Code::kInvalid, "snapshot_commit without snapshot_begin"};
-  auto snapshot = finish();
+  auto snapshot = writer_.finish();
   if (!snapshot) return snapshot.error();
   snapshot->blob.assign(blob.begin(), blob.end());
   return publish(std::move(*snapshot));
-}
-
-Result<Snapshot> SnapshotFiles::stage(Index at, Term term, const std::string& state) const {
-  SnapshotFiles own;
-  own.directory = directory;
-  if (auto begun = own.begin(at, term); !begun) return begun.error();
-  if (auto written = own.write(std::as_bytes(std::span(state))); !written) return written.error();
-  return own.finish();
 }
 
 void SnapshotFiles::keep(Index at) {
@@ -202,21 +245,10 @@ Result<Snapshot> SnapshotFiles::newest() {
   snapshot.path = directory + "/state-" + std::to_string(snapshot.index);
   if (!std::filesystem::exists(snapshot.path))
     return Error{Code::kCorrupt, snapshot.path + " is missing, though " + path + " names it"};
-  if (auto state = load(snapshot); !state) return state.error();
+  if (auto checked = check_state(snapshot); !checked) return checked.error();
   std::lock_guard lock(mutex_);
   published_ = snapshot.index;
   return snapshot;
-}
-
-Result<std::string> SnapshotFiles::load(const Snapshot& snapshot) const {
-  auto state = read_file(snapshot.path);
-  if (!state) return state.error();
-  if (state->size() != snapshot.bytes ||
-      base::crc32c(std::as_bytes(std::span(*state))) != snapshot.crc) {
-    return Error{Code::kCorrupt, snapshot.path + ": its " + std::to_string(state->size()) +
-                                     " bytes do not match the checksum in `snapshot`"};
-  }
-  return state;
 }
 
 }  // namespace curve::metanode

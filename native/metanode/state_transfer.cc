@@ -2,10 +2,8 @@
 // fetches the newest snapshot in pieces and installs it at one stroke. docs/formats/wire.md
 // "Metaserver state transfer". The loop's thread.
 #include <algorithm>
-#include <cstring>
 
 #include "native/base/bytes.h"
-#include "native/base/crc32c.h"
 #include "native/base/log.h"
 #include "native/base/mutant.h"
 #include "native/metanode/metanode_state.h"
@@ -14,7 +12,6 @@ namespace curve::metanode {
 
 namespace {
 
-constexpr uint64_t kSnapshotPieceBytes = 512 * 1024;
 constexpr uint64_t kStateBytesMax = uint64_t{4} << 30;
 constexpr uint64_t kAgainNs = 5'000'000'000;  // after what the disk did not take
 
@@ -25,7 +22,7 @@ void MetaNode::State::sync_offered(replica::ReplicaGroup&, const StoreId& leader
   if (thread->loop().now_ns() < fetch_after_ns) return;  // offered again
   fetching = true;
   fetching_from = leader;
-  fetched.clear();
+  fetched.abandon();
   base::log(base::LogLevel::kInfo, "state_transfer_started",
             {{"from", leader.text()}, {"applied", delivered}});
   ask_chunk(0, delivered);
@@ -44,7 +41,7 @@ void MetaNode::State::ask_chunk(Index index, uint64_t offset) {
 
 void MetaNode::State::peer_frame(const StoreId& peer, wire::Connection* connection,
                                  wire::Frame& frame) {
-  if (frame.type == wire::FrameType::kSnapshotChunk) return serve_chunk(connection, frame);
+  if (frame.type == wire::FrameType::kSnapshotChunk) return serve_chunk(peer, connection, frame);
   if (frame.type == wire::FrameType::kSnapshotChunkReply) {
     if (fetching && peer == fetching_from) take_chunk(connection, frame);
     return;
@@ -53,40 +50,34 @@ void MetaNode::State::peer_frame(const StoreId& peer, wire::Connection* connecti
   replica->malformed(connection, "unknown frame type");
 }
 
-void MetaNode::State::serve_chunk(wire::Connection* connection, wire::Frame& frame) {
+void MetaNode::State::serve_chunk(const StoreId& peer, wire::Connection* connection,
+                                  wire::Frame& frame) {
   base::Reader reader(frame.body);
   const auto request = reader.get<ChunkRequest>();
   if (!reader.done()) return replica->malformed(connection, "snapshot request");
-  const bool helps = newest.index && (request.index || newest.index > request.offset);
-  if (helps && serving_index != newest.index) {
-    auto loaded = files.load(newest);
-    if (loaded) {
-      serving = std::move(*loaded);
-      serving_index = newest.index;
-    } else {
-      base::log(base::LogLevel::kError, "snapshot_unreadable",
-                {{"reason", loaded.error().message}, {"remedy", std::string("another is made")}});
-    }
-  }
-  // Nothing to give yet, nothing that helps whoever asks, or nothing that can be read.
-  if (!helps || serving_index != newest.index) {
+  const auto want_another = [this] {
     wanted_at = 0;
     if (delivered) push({.type = EventType::kSnapshotWanted, .index = delivered});
-    return;
-  }
+  };
+  const bool helps = newest.index && (request.index || newest.index > request.offset);
+  if (!helps) return want_another();
   ChunkReply reply;
   reply.index = newest.index;
   reply.term = newest.term;
-  reply.total = serving.size();
-  reply.offset =
-      request.index == newest.index ? std::min<uint64_t>(request.offset, serving.size()) : 0;
-  reply.bytes = static_cast<uint32_t>(std::min(kSnapshotPieceBytes, serving.size() - reply.offset));
+  reply.total = newest.bytes;
+  reply.offset = request.index == newest.index ? std::min(request.offset, newest.bytes) : 0;
+  reply.bytes = static_cast<uint32_t>(std::min(kStatePieceBytes, newest.bytes - reply.offset));
   reply.blob_bytes = static_cast<uint32_t>(newest.blob.size());
   reply.crc = newest.crc;
   base::Buffer payload;
   if (reply.bytes) {
     payload = pool.take(reply.bytes);
-    std::memcpy(payload.data(), serving.data() + reply.offset, reply.bytes);
+    const auto read = serving[peer].read(newest, reply.offset, payload.span().first(reply.bytes));
+    if (!read) {
+      base::log(base::LogLevel::kError, "snapshot_unreadable",
+                {{"reason", read.error().message}, {"remedy", std::string("another is made")}});
+      return want_another();
+    }
   }
   connection->send(wire::FrameType::kSnapshotChunkReply, 0, std::as_bytes(std::span(&reply, 1)),
                    newest.blob, payload, 0, reply.bytes);
@@ -104,15 +95,20 @@ void MetaNode::State::take_chunk(wire::Connection* connection, wire::Frame& fram
   if (!reader.done() || !blob || !fits || frame.payload.size() != reply.bytes ||
       std::max(reply.index, reply.term) > wire::kNumberMax)
     return replica->malformed(connection, "snapshot");
-  if (reply.offset != 0 && reply.offset != fetched.size()) {
+  const Snapshot& have = fetched.written();
+  if (reply.offset == 0) {  // also when the leader has a newer snapshot by now
+    const auto begun = fetched.begin(options.directory, reply.index, reply.term);
+    if (!begun) return fetch_later(begun.error());
+  } else if (reply.offset != have.bytes || reply.index != have.index || reply.term != have.term) {
     fetching = false;
     return;
   }
-  if (reply.offset == 0) fetched.clear();  // from the start: a newer snapshot than the one before
-  if (reply.bytes)
-    fetched.append(reinterpret_cast<const char*>(frame.payload.bytes().data()), reply.bytes);
-  if (fetched.size() < reply.total) return ask_chunk(reply.index, fetched.size());
-  if (base::crc32c(std::as_bytes(std::span(fetched))) != reply.crc) {
+  if (reply.bytes) {
+    const auto written = fetched.write(frame.payload.bytes().first(reply.bytes));
+    if (!written) return fetch_later(written.error());
+  }
+  if (have.bytes < reply.total) return ask_chunk(reply.index, have.bytes);
+  if (have.crc != reply.crc) {
     base::log(base::LogLevel::kError, "state_transfer_failed",
               {{"reason", std::string("the state changed on its way")}});
     fetching = false;
@@ -121,19 +117,20 @@ void MetaNode::State::take_chunk(wire::Connection* connection, wire::Frame& fram
   install(reply, *blob);
 }
 
+// A disk that has no room for the state is no reason to stop: this member lags until there is.
+void MetaNode::State::fetch_later(const Error& error) {
+  fetching = false;
+  fetch_after_ns = thread->loop().now_ns() + kAgainNs;
+  base::log(base::LogLevel::kError, "state_transfer_failed", {{"reason", error.message}});
+}
+
 // R10: the state machine's state changes at one stroke; the file is durable before raft hears of
-// it. A disk that has no room for it is no reason to stop: this member lags until there is.
+// it.
 void MetaNode::State::install(const ChunkReply& reply, const replica::GroupBlob& theirs) {
   fetching = false;
   if (!group || reply.index <= delivered) return;
-  auto staged = files.stage(reply.index, reply.term, fetched);
-  fetched = {};
-  if (!staged) {
-    fetch_after_ns = thread->loop().now_ns() + kAgainNs;
-    base::log(base::LogLevel::kError, "state_transfer_failed",
-              {{"reason", staged.error().message}});
-    return;
-  }
+  auto staged = fetched.finish();
+  if (!staged) return fetch_later(staged.error());
   replica->prepare_finish_sync(
       *group, reply.index, reply.term,
       [this, blob = theirs, snapshot = std::move(*staged)](Code code) mutable {

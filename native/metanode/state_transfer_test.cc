@@ -266,12 +266,35 @@ TEST_F(Metaservers, WhoCannotReadItsOwnStateMakesAnotherToGive) {
   EXPECT_TRUE(eventually([&] { return empty.committed() == all; }));
 }
 
+TEST(SnapshotFiles, EveryReadingInPiecesChecksTheWholeState) {
+  io::TemporaryDirectory directory;
+  StateWriter writer(".new");
+  std::vector<std::byte> piece(100);
+  for (const Index index : {4, 5}) {
+    ASSERT_TRUE(writer.begin(directory.path, index, 1));
+    ASSERT_TRUE(writer.write(piece) && writer.write(piece));
+  }
+  EXPECT_FALSE(std::filesystem::exists(directory.path + "/state-4.new"));
+  const auto state = writer.finish();
+  ASSERT_TRUE(state);
+  StateReader reader;
+  for (const uint64_t offset : {100, 0, 100, 100}) EXPECT_TRUE(reader.read(*state, offset, piece));
+  std::fstream(state->path, std::ios::in | std::ios::out | std::ios::binary).put('y');
+  EXPECT_TRUE(reader.read(*state, 0, piece));
+  EXPECT_FALSE(reader.read(*state, 100, piece));
+  std::filesystem::resize_file(state->path, 150);
+  EXPECT_FALSE(reader.read(*state, 0, piece));
+}
+
 TEST(SnapshotFiles, WhatIsStillToBeReadStaysAndNoOlderOneCounts) {
   io::TemporaryDirectory directory;
   SnapshotFiles files;
   files.directory = directory.path;
   const auto publish = [&](Index index) {
-    auto staged = files.stage(index, 1, "state " + std::to_string(index));
+    StateWriter writer(".new");
+    EXPECT_TRUE(writer.begin(directory.path, index, 1));
+    EXPECT_TRUE(writer.write(std::as_bytes(std::span("state"))));
+    auto staged = writer.finish();
     EXPECT_TRUE(staged);
     return files.publish(std::move(*staged)).ok();
   };
