@@ -10,7 +10,7 @@ from pathlib import Path
 
 from curve_py.errors import CorruptError
 from curve_py.files import write_durably
-from metaserver.domain.codec import CodecError, from_tagged, to_tagged
+from metaserver.domain.codec import CodecError, decode_record, to_tagged
 from metaserver.features.members.records import Roster
 
 _NAME = "members.json"
@@ -20,10 +20,10 @@ def load_roster(data_dir: Path) -> Roster | None:
     """Raises CorruptError or OSError."""
     path = data_dir / _NAME
     try:
-        roster = from_tagged(json.loads(path.read_bytes()))
+        roster = decode_record(path.read_bytes())
     except (FileNotFoundError, NotADirectoryError):
         return None
-    except (ValueError, TypeError, CodecError):
+    except CodecError:
         roster = None
     if not isinstance(roster, Roster):
         raise CorruptError(f"{path} is corrupt.", "Delete it. The metaserver writes it again.")

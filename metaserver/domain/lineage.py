@@ -12,25 +12,27 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from metaserver.domain.acyclic import untrack
 from metaserver.features.snapshots.records import Layer
 
 
 class Lineage:
     def __init__(self) -> None:
         self.layers: dict[int, Layer] = {}
-        self._children: dict[int, set[int]] = {}  # derived, like the next one
-        self._forks: set[int] = set()  # the layers with several children
+        # Derived, by parent. Most layers have one child, and a set is larger than their record.
+        self._only_child: dict[int, int] = {}
+        self._forks: dict[int, set[int]] = {}  # the children, if there are several
 
     def parent_of(self, layer_id: int) -> int:
         layer = self.layers.get(layer_id)
         return layer.parent_id if layer else 0
 
     def child_count(self, layer_id: int) -> int:
-        return len(self._children.get(layer_id, ()))
+        return len(self._forks.get(layer_id, ())) or int(layer_id in self._only_child)
 
     def with_children(self, count_min: int) -> list[int]:
         """The layers with at least so many children, which is more than one. In order of id."""
-        return sorted(i for i in self._forks if len(self._children[i]) >= count_min)
+        return sorted(i for i in self._forks if len(self._forks[i]) >= count_min)
 
     def depth(self, volume_id: int) -> int:
         """How many layers are below the one that the volume writes to."""
@@ -72,10 +74,14 @@ class Lineage:
         if before := self.layers.get(layer.layer_id):
             self._unlink(before)
         self.layers[layer.layer_id] = layer
-        if layer.parent_id:
-            self._children.setdefault(layer.parent_id, set()).add(layer.layer_id)
-            if self.child_count(layer.parent_id) > 1:
-                self._forks.add(layer.parent_id)
+        untrack(layer)
+        parent_id = layer.parent_id
+        if parent_id in self._forks:
+            self._forks[parent_id].add(layer.layer_id)
+        elif parent_id in self._only_child:
+            self._forks[parent_id] = {self._only_child.pop(parent_id), layer.layer_id}
+        elif parent_id:
+            self._only_child[parent_id] = layer.layer_id
 
     def _ancestors(self, layer_id: int) -> Iterator[Layer]:
         while layer_id := self.parent_of(layer_id):
@@ -86,7 +92,7 @@ class Lineage:
         while (layer := self.layers.get(layer_id)) and layer.deleted:
             if self.child_count(layer_id) > 1:
                 return
-            for child_id in list(self._children.get(layer_id, ())):
+            if (child_id := self._only_child.get(layer_id)) is not None:
                 self._move(self.layers[child_id], layer.parent_id)
             self._unlink(self.layers.pop(layer_id))
             layer_id = layer.parent_id
@@ -98,9 +104,9 @@ class Lineage:
             self._unlink(self.layers.pop(layer.layer_id))
 
     def _unlink(self, layer: Layer) -> None:
-        if layer.parent_id:
-            self._children[layer.parent_id].remove(layer.layer_id)
-            if self.child_count(layer.parent_id) < 2:
-                self._forks.discard(layer.parent_id)
-            if not self._children[layer.parent_id]:
-                del self._children[layer.parent_id]
+        if children := self._forks.get(layer.parent_id):
+            children.remove(layer.layer_id)
+            if len(children) == 1:
+                self._only_child[layer.parent_id] = self._forks.pop(layer.parent_id).pop()
+        elif layer.parent_id:
+            del self._only_child[layer.parent_id]

@@ -15,6 +15,7 @@ from typing import NoReturn, TypeVar
 
 from curve_py.errors import NotFoundError
 from curve_py.service.incarnation import Incarnation
+from metaserver.domain.acyclic import untrack
 from metaserver.domain.lineage import Lineage
 from metaserver.domain.log_version import LOG_0_1, LOG_0_2
 from metaserver.domain.results import PostponedError, Reason, RefusedError
@@ -319,6 +320,8 @@ class MetaState:
 
     def put_volume(self, volume: Volume) -> None:
         """Puts it in, or in place of its earlier record, with everything derived."""
+        untrack(volume)
+        untrack(volume.snapshot)
         self.changes.volumes.add(volume.volume_id)
         before = self.volumes.get(volume.volume_id)
         self.volumes[volume.volume_id] = volume

@@ -9,14 +9,23 @@ longer than a slice at a time. Thread: the asyncio loop; the caller breathes bet
 from __future__ import annotations
 
 import dataclasses
-import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from operator import attrgetter
 from typing import Any
 
+import msgspec
+
 from curve_py.qos import NO_LIMITS
 from curve_py.service.incarnation import Incarnation
-from metaserver.domain.codec import CodecError, dump_json, from_tagged, to_tagged
+from metaserver.domain.codec import (
+    MALFORMED,
+    SHAPES,
+    CodecError,
+    decode_record,
+    dump_lines,
+    to_tagged,
+)
 from metaserver.domain.log_version import LOG_0_2
 from metaserver.domain.state import Counters, MetaState, Remembered
 from metaserver.features.access.records import KeyRecord
@@ -47,7 +56,7 @@ FORMAT = "curve-metaserver-snapshot"
 VERSION = 1
 # The others stood for new records and fields, which speak for themselves.
 VERSIONS_READ = (1, 2, 3, 4)
-SLICE_RECORDS = 32
+SLICE_RECORDS = 256
 
 # Where the state keeps each kind of record, in the order of the file.
 _SINGLES: dict[type, str] = {
@@ -96,43 +105,41 @@ class Capture:
         singles = (getattr(state, name) for name in _SINGLES.values())
         self._singles = [each for each in singles if each not in (None, Agreement(), Incarnation())]
         names = (name for tables, _ in _TABLES.values() for name in tables.split())
-        self._tables = [dict(attrgetter(name)(state)) for name in names]
+        self._tables = [list(attrgetter(name)(state).values()) for name in names]
         self._events = state.events.copy_all()
         self._remembered = dict(state.remembered)
         self._remembered_order = list(state.remembered_order)
 
     def slices(self) -> Iterator[bytes]:
         """The bytes, a few ms of work at a time."""
-        lines: list[bytes] = []
-        count = 0
-        for line in self._lines():
-            lines.append(line)
-            count += 1
-            if len(lines) == SLICE_RECORDS:
-                yield b"\n".join(lines) + b"\n"
-                lines.clear()
-        lines.append(dump_json({"end": count}))
-        yield b"\n".join(lines) + b"\n"
+        yield dump_lines([{"format": FORMAT, "version": VERSION, "counters": self._counters}])
+        count = 1
+        for convert, items in self._sections():
+            count += len(items)
+            for start in range(0, len(items), SLICE_RECORDS):
+                yield dump_lines(map(convert, items[start : start + SLICE_RECORDS]))
+        yield dump_lines([{"end": count}])
 
-    def _lines(self) -> Iterator[bytes]:
-        yield dump_json({"format": FORMAT, "version": VERSION, "counters": self._counters})
-        for record in self._records():
-            yield dump_json(to_tagged(record))
-        for request_id in self._remembered_order:
-            remembered = self._remembered[request_id]
-            yield dump_json(
-                {
-                    "request": request_id.hex(),
-                    "command": remembered.command,
-                    "result": to_tagged(remembered.result),
-                }
-            )
+    def _sections(self) -> Iterator[tuple[Callable[[Any], object], list[Any]]]:
+        yield to_tagged, self._singles
+        for table in filter(None, (*self._tables, list(self._events))):
+            yield SHAPES[type(table[0])].write, table
+        yield self._request, self._remembered_order
 
-    def _records(self) -> Iterator[Any]:
-        yield from self._singles
-        for table in self._tables:
-            yield from table.values()
-        yield from self._events
+    def _request(self, request_id: bytes) -> dict[str, Any]:
+        known = self._remembered[request_id]
+        result = to_tagged(known.result)
+        return {"request": request_id.hex(), "command": known.command, "result": result}
+
+
+class _Line(msgspec.Struct):
+    """A record, a remembered request or the end."""
+
+    kind: str = msgspec.field(name="is", default="")
+    request: Any = None
+    command: Any = None
+    result: msgspec.Raw = msgspec.Raw()
+    end: Any = None
 
 
 class Restorer:
@@ -151,10 +158,14 @@ class Restorer:
         """Yields after every slice of work."""
         lines = (self._rest + data).split(b"\n")
         self._rest = lines.pop()
-        for number, line in enumerate(lines, 1):
-            self._line(line)
-            if number % SLICE_RECORDS == 0:
-                yield
+        for start in range(0, len(lines), SLICE_RECORDS):
+            try:
+                self._lines(lines[start : start + SLICE_RECORDS])
+            except MALFORMED as error:
+                raise CodecError(
+                    f"Line {self._count + 1} of the snapshot cannot be read: {error!s:.200}."
+                ) from None
+            yield
 
     def finish(self) -> MetaState:
         if not self._ended or self._rest:
@@ -162,30 +173,46 @@ class Restorer:
         self._state.raise_log_version(self._state.agreement.log_version)
         return self._state
 
-    def _line(self, line: bytes) -> None:
+    def _lines(self, lines: list[bytes]) -> None:
+        """Records of one kind stand together, so only the first of them is asked for its kind."""
+        state, position = self._state, 0
+        while position < len(lines):
+            kind = self._begin(lines[position])
+            if kind is None:
+                position += 1
+                self._count += 1
+                continue
+            parse, read, put = SHAPES[kind].parse, SHAPES[kind].read, self._putter(kind)
+            alike = f'{{"is":"{kind.__name__}",'.encode()
+            while True:
+                put(record := read(parse(lines[position])))
+                if state.log_version < LOG_0_2 and _is_newer_than_0_1(record):
+                    state.raise_log_version(LOG_0_2)
+                position += 1
+                self._count += 1
+                if position == len(lines) or not lines[position].startswith(alike):
+                    break
+
+    def _begin(self, data: bytes) -> type | None:
+        """Returns the kind of a record, and takes in any other line."""
         if self._ended:
             raise CodecError("The snapshot goes on behind its end.")
-        try:
-            value = json.loads(line)
-        except ValueError:
-            raise CodecError(f"Line {self._count + 1} of the snapshot is not JSON.") from None
-        if not isinstance(value, dict):
-            raise CodecError(f"Line {self._count + 1} of the snapshot is not an object.")
         if self._count == 0:
-            self._header(value)
-        elif "end" in value:
-            if value["end"] != self._count:
-                raise CodecError("The snapshot lacks lines.")
-            self._ended = True
-            return
-        elif "request" in value:
-            self._request(value)
+            self._header(msgspec.json.decode(data, type=dict))
+            return None
+        line = msgspec.json.decode(data, type=_Line)
+        if line.kind:
+            return type(decode_record(data))
+        if isinstance(line.request, str) and isinstance(line.command, str):
+            remembered = Remembered(line.command, decode_record(line.result))
+            self._state.remember(bytes.fromhex(line.request), remembered)
+        elif line.end is None:
+            raise CodecError(f"Line {self._count + 1} of the snapshot is of an unknown kind.")
+        elif line.end != self._count:
+            raise CodecError("The snapshot lacks lines.")
         else:
-            record = from_tagged(value)
-            self._put(record)
-            if self._state.log_version < LOG_0_2 and _is_newer_than_0_1(record):
-                self._state.raise_log_version(LOG_0_2)
-        self._count += 1
+            self._ended = True
+        return None
 
     def _header(self, value: dict[str, Any]) -> None:
         if value.get("format") != FORMAT or value.get("version") not in VERSIONS_READ:
@@ -198,23 +225,19 @@ class Restorer:
             raise CodecError("The snapshot has other counters than this program.")
         self._state.counters = Counters(**counters)
 
-    def _request(self, value: dict[str, Any]) -> None:
-        request_id = bytes.fromhex(value["request"])
-        remembered = Remembered(value["command"], from_tagged(value["result"]))
-        self._state.remember(request_id, remembered)
-
-    def _put(self, record: Any) -> None:
-        state, kind = self._state, type(record)
+    def _putter(self, kind: type) -> Callable[[Any], object]:
+        state = self._state
         if kind is Event:
-            state.events.put(record)
-        elif kind in _SINGLES:
-            setattr(state, _SINGLES[kind], record)
-        elif kind not in _TABLES:
+            return state.events.put
+        if kind in _SINGLES:
+            return partial(setattr, state, _SINGLES[kind])
+        if kind not in _TABLES:
             raise CodecError(f"A {kind.__name__} does not belong into a snapshot.")
-        elif hasattr(record, key := _TABLES[kind][1]):
-            getattr(state, _TABLES[kind][0])[getattr(record, key)] = record
-        else:
-            attrgetter(key)(state)(record)
+        table, key = _TABLES[kind]
+        if hasattr(kind, key):
+            return lambda record: getattr(state, table).update({getattr(record, key): record})
+        put: Callable[[Any], object] = attrgetter(key)(state)
+        return put
 
 
 def _is_newer_than_0_1(record: Any) -> bool:

@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import asdict
 from typing import cast
 
@@ -67,7 +67,7 @@ _log = logging.getLogger(__name__)
 
 EVENTS_PER_TURN = 32
 SUBMIT_SECONDS = 10.0
-_SNAPSHOT_PIECE_BYTES = 64 * 1024
+_SNAPSHOT_PIECE_BYTES = 1024 * 1024
 _SNAPSHOT_RETRY_SECONDS = 3.0
 _DUTY_RESTART_SECONDS = 1.0
 _LEAD_RETRY_SECONDS = 0.02
@@ -514,9 +514,10 @@ class Replicator:
     async def _install(self, event: InstallSnapshot) -> None:
         restorer = Restorer()
         try:
-            for data in await asyncio.to_thread(_pieces, event.path):
-                for _ in restorer.feed(data):
-                    await asyncio.sleep(0)
+            with await asyncio.to_thread(open, event.path, "rb") as file:
+                while data := await asyncio.to_thread(file.read, _SNAPSHOT_PIECE_BYTES):
+                    for _ in restorer.feed(data):
+                        await asyncio.sleep(0)
             self.state = restorer.finish()
         except OSError as error:
             raise CorruptError(
@@ -534,14 +535,3 @@ class Replicator:
         self.snapshot_index = event.index
         self.watches.notify_all()
         _log.info("snapshot installed", extra={"index": event.index, "term": event.term})
-
-
-def _pieces(path: str) -> list[bytes]:
-    """The file in pieces. Blocks; not on the loop."""
-
-    def read() -> Iterator[bytes]:
-        with open(path, "rb") as file:
-            while data := file.read(_SNAPSHOT_PIECE_BYTES):
-                yield data
-
-    return list(read())

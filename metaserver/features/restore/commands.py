@@ -10,6 +10,7 @@ from __future__ import annotations
 import zlib
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import islice, pairwise
 
 from metaserver.domain import fates
 from metaserver.domain.codec import CodecError, dump_json, to_tagged
@@ -27,7 +28,9 @@ _PART_BYTES = 128 * 1024  # before compression; applied without a pause
 
 def commands_of(state: MetaState) -> Iterator[RestorePart]:
     assert state.cluster is not None
-    header, cluster, *records, _ = b"".join(Capture(state).slices()).splitlines()
+    all_lines = (line for piece in Capture(state).slices() for line in piece.splitlines())
+    header, cluster = islice(all_lines, 2)
+    records = (line for line, _ in pairwise(all_lines))  # without the line of the end
 
     def part(lines: list[bytes]) -> bytes:
         return zlib.compress(b"\n".join([header, *lines, dump_json({"end": 1 + len(lines)}), b""]))

@@ -91,7 +91,9 @@ class MetadataRestore:
                 state.restoration = report
                 if state.events.is_recording:
                     state.events.append(event_of(Text("metadata.restore"), caller.get()))
-                await self._replicator.seed(await asyncio.to_thread(list, commands_of(state)))
+                commands = await asyncio.to_thread(list, commands_of(state))
+                del state  # the commands build a second one
+                await self._replicator.seed(commands)
                 _log.warning("the metadata is restored")
             return report, False
 
@@ -139,6 +141,7 @@ class MetadataRestore:
                 deadline = min(deadline, clock.monotonic() + _FENCED_SECONDS)
             if clock.monotonic() > deadline:
                 raise obstacle
+            del state  # before the backup is parsed again
             await asyncio.sleep(_RETRY_SECONDS)
 
     async def _check_keyring(self, survey: Survey) -> None:
@@ -188,7 +191,7 @@ def _check(order: RestoreOrder, differences: list[Difference]) -> None:
 def _parse(backup: bytes) -> MetaState:
     def pieces() -> Iterator[bytes]:
         reader = zstandard.ZstdDecompressor().stream_reader(backup)
-        while piece := reader.read(16 << 20):
+        while piece := reader.read(1 << 20):
             if reader.tell() > BACKUP_BYTES_MAX:
                 raise CodecError(f"It has more than {BACKUP_BYTES_MAX} bytes.")
             yield piece

@@ -156,7 +156,8 @@ class ChangedVolumes:
             or any(head.serial > branch.serial for head in self._named(volume.volume_id).values())
         ):
             volume = replace(volume, branch=replace(branch, confirmed=True))
-        self._state.put_volume(volume)
+        if volume is not self._state.volumes[volume.volume_id]:
+            self._state.put_volume(volume)
 
     def _is_flat(self, clone: Volume) -> bool:
         """Whether it has its branch everywhere, and reads no layer of another volume."""

@@ -7,10 +7,8 @@ deletes a base that has none (R17). Pure, any thread.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from metaserver.domain.lineage import Lineage
-from metaserver.domain.reach import reached_copysets
+from metaserver.domain.reach import home_copyset_id
 from metaserver.domain.state import MetaState
 from metaserver.domain.survey import SeenLayer, Survey
 from metaserver.features.snapshots.records import Layer
@@ -18,7 +16,7 @@ from metaserver.features.volumes.records import Volume
 
 
 def rebuild_lineage(state: MetaState, survey: Survey) -> None:
-    lineage = Lineage()
+    links: dict[int, tuple[int, int]] = {}  # the owner and the parent, by layer
     nameless: dict[tuple[int, int], int] = {}  # new ids, by copyset and layer
     for volume in state.volumes.values():
         copyset_id, chain = _chain(state, survey, volume)
@@ -29,8 +27,11 @@ def rebuild_lineage(state: MetaState, survey: Survey) -> None:
                 unused_id = state.counters.next_volume_id + len(nameless)
                 layer_id = nameless.setdefault((copyset_id, layer.layer_id), unused_id)
             if parent_id or layer_id != layer.owner_id:
-                lineage.put(Layer(layer_id, layer.owner_id, parent_id))
+                links[layer_id] = layer.owner_id, parent_id
             parent_id = layer_id
+    lineage = Lineage()
+    for layer_id, link in links.items():
+        lineage.put(Layer(layer_id, *link))
     state.counters.next_volume_id += len(nameless)
     for volume in state.volumes.values():
         if volume.branch and volume.is_branching:
@@ -43,7 +44,7 @@ def rebuild_lineage(state: MetaState, survey: Survey) -> None:
 def _chain(state: MetaState, survey: Survey, volume: Volume) -> tuple[int, list[SeenLayer]]:
     """With the copyset that has it; 0 if none has, so that the chain is the backup's."""
     traces = survey.traces(volume.volume_id)
-    first = reached_copysets(state, replace(volume, size_bytes=1))[0].copyset_id
+    first = home_copyset_id(state.pools[volume.pool_id], volume)
     for copyset_id in (first, *traces):
         if copyset_id in traces and volume.volume_id in traces[copyset_id].named:
             return copyset_id, list(traces[copyset_id].chain(volume.volume_id))
