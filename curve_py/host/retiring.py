@@ -197,9 +197,7 @@ def _uses(cluster: Cluster, nodes: Collection[str]) -> list[tuple[int, str, str]
     """Returns the id and the name of each volume that one of these nodes has, and the node."""
     volumes = list(cluster.volumes().list())
     volumes += [
-        cluster.volumes().get(each.name)
-        for each in cluster.snapshots().list()
-        if each.attachment_count
+        cluster.volumes().get(each.name) for each in cluster.snapshots().list(only_attached=True)
     ]
     return [
         (volume.volume_id, volume.name, node)

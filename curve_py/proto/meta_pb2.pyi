@@ -1043,24 +1043,28 @@ class RecoveryProgress(_message.Message):
     def __init__(self, running: _Optional[int] = ..., queued: _Optional[int] = ..., left_bytes: _Optional[int] = ..., bytes_per_second: _Optional[int] = ..., seconds_left: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListTasksRequest(_message.Message):
-    __slots__ = ("header",)
+    __slots__ = ("header", "page")
     HEADER_FIELD_NUMBER: _ClassVar[int]
+    PAGE_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
+    page: _transfer_pb2.TransferPage
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., page: _Optional[_Union[_transfer_pb2.TransferPage, _Mapping]] = ...) -> None: ...
 
 class ListTasksResponse(_message.Message):
-    __slots__ = ("running", "ended", "passes", "progress", "transfers")
+    __slots__ = ("running", "ended", "passes", "progress", "transfers", "next_after_id")
     RUNNING_FIELD_NUMBER: _ClassVar[int]
     ENDED_FIELD_NUMBER: _ClassVar[int]
     PASSES_FIELD_NUMBER: _ClassVar[int]
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
     TRANSFERS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_AFTER_ID_FIELD_NUMBER: _ClassVar[int]
     running: _containers.RepeatedCompositeFieldContainer[Task]
     ended: _containers.RepeatedCompositeFieldContainer[Task]
     passes: _containers.RepeatedCompositeFieldContainer[SchedulerPass]
     progress: RecoveryProgress
     transfers: _containers.RepeatedCompositeFieldContainer[_transfer_pb2.Transfer]
-    def __init__(self, running: _Optional[_Iterable[_Union[Task, _Mapping]]] = ..., ended: _Optional[_Iterable[_Union[Task, _Mapping]]] = ..., passes: _Optional[_Iterable[_Union[SchedulerPass, _Mapping]]] = ..., progress: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., transfers: _Optional[_Iterable[_Union[_transfer_pb2.Transfer, _Mapping]]] = ...) -> None: ...
+    next_after_id: int
+    def __init__(self, running: _Optional[_Iterable[_Union[Task, _Mapping]]] = ..., ended: _Optional[_Iterable[_Union[Task, _Mapping]]] = ..., passes: _Optional[_Iterable[_Union[SchedulerPass, _Mapping]]] = ..., progress: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., transfers: _Optional[_Iterable[_Union[_transfer_pb2.Transfer, _Mapping]]] = ..., next_after_id: _Optional[int] = ...) -> None: ...
 
 class ScrubStoresRequest(_message.Message):
     __slots__ = ("header", "store_ids", "start", "bytes_per_second")
@@ -1453,16 +1457,18 @@ class TrashedVolume(_message.Message):
     def __init__(self, volume_id: _Optional[int] = ..., name: _Optional[str] = ..., pool_name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., deleted_at_ms: _Optional[int] = ..., expires_at_ms: _Optional[int] = ..., is_share: _Optional[bool] = ..., labels: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class ListTrashRequest(_message.Message):
-    __slots__ = ("header", "after_volume_id", "limit", "pool_name")
+    __slots__ = ("header", "after_volume_id", "limit", "pool_name", "name")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     AFTER_VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     LIMIT_FIELD_NUMBER: _ClassVar[int]
     POOL_NAME_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     after_volume_id: int
     limit: int
     pool_name: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., after_volume_id: _Optional[int] = ..., limit: _Optional[int] = ..., pool_name: _Optional[str] = ...) -> None: ...
+    name: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., after_volume_id: _Optional[int] = ..., limit: _Optional[int] = ..., pool_name: _Optional[str] = ..., name: _Optional[str] = ...) -> None: ...
 
 class ListTrashResponse(_message.Message):
     __slots__ = ("volumes", "next_after_volume_id")
@@ -1527,14 +1533,16 @@ class VolumeUsage(_message.Message):
     def __init__(self, volume_id: _Optional[int] = ..., size_bytes: _Optional[int] = ..., allocated_bytes: _Optional[int] = ..., stores: _Optional[_Iterable[_Union[StoreSpace, _Mapping]]] = ...) -> None: ...
 
 class GetVolumeConditionsRequest(_message.Message):
-    __slots__ = ("header", "volume_ids", "without_space")
+    __slots__ = ("header", "volume_ids", "without_space", "without_healthy")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     VOLUME_IDS_FIELD_NUMBER: _ClassVar[int]
     WITHOUT_SPACE_FIELD_NUMBER: _ClassVar[int]
+    WITHOUT_HEALTHY_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     volume_ids: _containers.RepeatedScalarFieldContainer[int]
     without_space: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_ids: _Optional[_Iterable[int]] = ..., without_space: _Optional[bool] = ...) -> None: ...
+    without_healthy: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_ids: _Optional[_Iterable[int]] = ..., without_space: _Optional[bool] = ..., without_healthy: _Optional[bool] = ...) -> None: ...
 
 class VolumeCondition(_message.Message):
     __slots__ = ("volume_id", "health", "problem", "used_bytes", "is_estimate")

@@ -97,7 +97,7 @@ class GetSnapshotRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., snapshot_id: _Optional[int] = ..., with_space: _Optional[bool] = ...) -> None: ...
 
 class ListSnapshotsRequest(_message.Message):
-    __slots__ = ("header", "volume_name", "volume_id", "short_name", "group", "with_space", "after_id", "limit")
+    __slots__ = ("header", "volume_name", "volume_id", "short_name", "group", "with_space", "after_id", "limit", "only_attached")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     VOLUME_NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
@@ -106,6 +106,7 @@ class ListSnapshotsRequest(_message.Message):
     WITH_SPACE_FIELD_NUMBER: _ClassVar[int]
     AFTER_ID_FIELD_NUMBER: _ClassVar[int]
     LIMIT_FIELD_NUMBER: _ClassVar[int]
+    ONLY_ATTACHED_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     volume_name: str
     volume_id: int
@@ -114,7 +115,8 @@ class ListSnapshotsRequest(_message.Message):
     with_space: bool
     after_id: int
     limit: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_name: _Optional[str] = ..., volume_id: _Optional[int] = ..., short_name: _Optional[str] = ..., group: _Optional[str] = ..., with_space: _Optional[bool] = ..., after_id: _Optional[int] = ..., limit: _Optional[int] = ...) -> None: ...
+    only_attached: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_name: _Optional[str] = ..., volume_id: _Optional[int] = ..., short_name: _Optional[str] = ..., group: _Optional[str] = ..., with_space: _Optional[bool] = ..., after_id: _Optional[int] = ..., limit: _Optional[int] = ..., only_attached: _Optional[bool] = ...) -> None: ...
 
 class SnapshotList(_message.Message):
     __slots__ = ("snapshots", "more")

@@ -136,22 +136,36 @@ class CreateBackupRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., snapshot_id: _Optional[int] = ..., target: _Optional[_Union[BackupTarget, _Mapping]] = ..., full: _Optional[bool] = ...) -> None: ...
 
 class ListTransfersRequest(_message.Message):
-    __slots__ = ("header", "transfer_id", "volume_id")
+    __slots__ = ("header", "transfer_id", "volume_id", "page")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     TRANSFER_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    PAGE_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     transfer_id: int
     volume_id: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., transfer_id: _Optional[int] = ..., volume_id: _Optional[int] = ...) -> None: ...
+    page: TransferPage
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., transfer_id: _Optional[int] = ..., volume_id: _Optional[int] = ..., page: _Optional[_Union[TransferPage, _Mapping]] = ...) -> None: ...
+
+class TransferPage(_message.Message):
+    __slots__ = ("after_id", "limit", "volume_name")
+    AFTER_ID_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_NAME_FIELD_NUMBER: _ClassVar[int]
+    after_id: int
+    limit: int
+    volume_name: str
+    def __init__(self, after_id: _Optional[int] = ..., limit: _Optional[int] = ..., volume_name: _Optional[str] = ...) -> None: ...
 
 class TransferList(_message.Message):
-    __slots__ = ("transfers", "metadata_schedule")
+    __slots__ = ("transfers", "metadata_schedule", "next_after_id")
     TRANSFERS_FIELD_NUMBER: _ClassVar[int]
     METADATA_SCHEDULE_FIELD_NUMBER: _ClassVar[int]
+    NEXT_AFTER_ID_FIELD_NUMBER: _ClassVar[int]
     transfers: _containers.RepeatedCompositeFieldContainer[Transfer]
     metadata_schedule: MetadataSchedule
-    def __init__(self, transfers: _Optional[_Iterable[_Union[Transfer, _Mapping]]] = ..., metadata_schedule: _Optional[_Union[MetadataSchedule, _Mapping]] = ...) -> None: ...
+    next_after_id: int
+    def __init__(self, transfers: _Optional[_Iterable[_Union[Transfer, _Mapping]]] = ..., metadata_schedule: _Optional[_Union[MetadataSchedule, _Mapping]] = ..., next_after_id: _Optional[int] = ...) -> None: ...
 
 class ChangeTransferRequest(_message.Message):
     __slots__ = ("header", "transfer_id", "secrets")

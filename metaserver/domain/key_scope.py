@@ -114,7 +114,7 @@ def holds(state: MetaState, key: KeyRecord, attachment: Attachment) -> bool:
         return export is not None and export.active == key.subject
     if key.role is Role.WORKER and not creator:  # any other key may be another worker's
         holder = attachment.holder.partition(" pass ")[0]
-        return any(each.holder == holder for each in state.transfers.open.values())
+        return bool(state.transfers.held_by(holder))
     pool = state.pools[state.volumes[attachment.volume_id].pool_id]
     return (
         key.role is Role.NODE and attachment.node_id == key.subject and key.pool in ("", pool.name)

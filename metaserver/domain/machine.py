@@ -3,7 +3,7 @@
 Each feature declares its own commands (command.py). Invariants: a command that was answered is
 answered the same when it comes again with its request id; a refused command changes nothing but the
 memory of requests. Each command costs O(1) in the number of volumes, except for deleting a pool,
-renaming the source of clones, revoking a key, adopting backups and changing repositories.
+revoking a key, adopting backups and changing repositories.
 Thread: the asyncio loop.
 """
 

@@ -17,7 +17,7 @@ from metaserver.domain import schedules
 from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.mirror_settings import place_of, settings_of
 from metaserver.domain.results import Reason, RefusedError
-from metaserver.domain.snapshot_index import By
+from metaserver.domain.snapshot_index import By, common_ids
 from metaserver.domain.state import MetaState
 from metaserver.features.mirrors.records import (
     SNAPSHOT_MARK,
@@ -56,7 +56,7 @@ def follows_members(state: MetaState) -> bool:
 
 
 def member_ids(state: MetaState, name: str) -> Set[int]:
-    return state.snapshots.find(By.MIRROR, name)
+    return set(state.snapshots.find(By.MIRROR, name))
 
 
 def members(state: MetaState, name: str) -> dict[str, Volume]:
@@ -192,7 +192,7 @@ def note_leaving(state: MetaState, volume: Volume) -> None:
     rounds = (each if each is base else without_snapshots(each, {key}) for each in mirror.rounds)
     store(state, replace(mirror, rounds=tuple(rounds)))
     taken = state.snapshots.find(By.MIRROR_SNAPSHOT, mirror.name)
-    for snapshot_id in sorted(taken & state.snapshots.find(By.VOLUME_ID, volume.volume_id)):
+    for snapshot_id in common_ids(taken, state.snapshots.find(By.VOLUME_ID, volume.volume_id)):
         set_aside(state, state.volumes[snapshot_id], volume.name)
 
 
@@ -230,7 +230,7 @@ def check_not_needed(state: MetaState, snapshot: Volume) -> None:
 
 def spent_snapshots(state: MetaState, name: str) -> list[Volume]:
     taken = state.snapshots.find(By.MIRROR_SNAPSHOT, name)
-    return [state.volumes[i] for i in sorted(taken - _needed_ids(state.mirrors[name]))]
+    return [state.volumes[i] for i in sorted(set(taken) - _needed_ids(state.mirrors[name]))]
 
 
 def leave_to_users(state: MetaState, snapshot_ids: Iterable[int]) -> None:

@@ -103,14 +103,22 @@ def is_overdue(state: MetaState, volume: Volume | None, schedule: Schedule, now_
     """Whether it has finished no backup for two intervals, or since its policy's run before the
     last. The time of a volume as a standby does not count against a policy.
     """
-    since_ms = max(schedule.backed_up_at_ms, schedule.backups_since_ms)
+    since_ms = schedule.unsaved_since_ms
     if not (schedule.backup and is_in_force(state, schedule)):
         return False
     if not schedule.policy:
-        return now_ms > since_ms + 2000 * schedule.every_seconds
+        return now_ms > schedule.overdue_after_ms
     if volume and volume.mirror:
         since_ms = max(since_ms, state.mirrors[volume.mirror.name].since_ms)
     return since_ms < state.policies[schedule.policy].runs.earlier_at_ms
+
+
+def maybe_overdue(state: MetaState, now_ms: int, *, with_policies: bool = True) -> set[int]:
+    """No other volume runs a schedule that `is_overdue`."""
+    ids = set(state.snapshots.behind("", now_ms))
+    for policy in state.policies.values() if with_policies else ():
+        ids.update(state.snapshots.behind(policy.name, policy.runs.earlier_at_ms))
+    return ids
 
 
 def advanced(schedule: Schedule, at_ms: int) -> Schedule:

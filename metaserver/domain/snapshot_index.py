@@ -1,128 +1,272 @@
-"""Finds snapshots, clones and unfinished work without a pass over all volumes.
+"""Finds volumes, snapshots and unfinished work without a pass over all records.
 
 Everything here is derived from the volume records. state.py calls `remove` and `add` with each
-change of a record, and nothing of it is stored. Sets have no order that all metaservers share, so a
-command must sort what it takes from one (R16). Thread: the asyncio loop.
+change of a record, and nothing of it is stored. Sets and keys have no order that all metaservers
+share, so a command must sort what it takes from them (R16). Thread: the asyncio loop.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left, insort
-from collections import Counter
-from collections.abc import Iterator, Set
-from enum import Enum, auto
+from bisect import bisect_left, bisect_right, insort
+from collections.abc import Hashable, Iterator, Sequence
+from enum import IntEnum, auto
+from typing import Any, NamedTuple
 
+from curve_py.types import CSI_BACKUP_LABEL
 from metaserver.features.mirrors.records import SNAPSHOT_MARK
+from metaserver.features.snapshots.records import Snapshot
+from metaserver.features.transfers.records import Owner
 from metaserver.features.volumes.records import Volume
 
 
-class By(Enum):
-    """The keys under which a record is found. The first four list only what users see."""
+class By(IntEnum):
+    """The keys under which a record is found. The first five list the snapshots that users see."""
 
     VOLUME_ID = auto()
     VOLUME_NAME = auto()
     SHORT_NAME = auto()
     GROUP = auto()
+    CSI_BACKUP = auto()  # by the repository of their VolumeSnapshot
     ATTEMPT = auto()  # pending snapshots
     PENDING_OF = auto()  # pending snapshots, by their volume
     BRANCHING_FROM = auto()  # volumes with an unconfirmed branch, by its snapshot
     COPY_OF = auto()  # image copies, finished or not, by their original
+    SOURCE = auto()  # clones
+    ATTACHED_TO = auto()  # by node; an attachment without a node has the key ""
+    PUBLISHED_TO = auto()
     POLICY = auto()  # volumes, by the policies that select them
+    COVERED = auto()  # volumes outside the trash, by the policy of a schedule and their pool's id
+    TARGET = auto()  # volumes, by the Target of each schedule that backs up
     LAST_BACKUP = auto()  # volumes, by VOLUME@ID
     TRASH_NAME = auto()  # volumes in the trash
     MIRROR = auto()  # members, by the name of their mirror
     FORMER_MIRROR = auto()  # former members, by the name of that mirror
     MIRROR_SNAPSHOT = auto()  # finished snapshots, by the name of the mirror that deletes them
+    # Each record is under exactly one of these, with the id of its pool.
+    POOL_VOLUME = auto()
+    POOL_SNAPSHOT = auto()
+    POOL_TRASH = auto()
+    POOL_HIDDEN = auto()  # also pending snapshots
+
+
+class Target(NamedTuple):
+    """What the backup schedules of many volumes have in common."""
+
+    url: str
+    repository: str
+    owner: Owner | None
+    pool_id: int
+    policy: str
+    is_running: bool  # the volume is neither a standby nor in the trash
+
+
+_Keys = list[tuple[By, Hashable]]
 
 
 class SnapshotIndex:
     def __init__(self) -> None:
         self.listed_ids: list[int] = []  # of the snapshots that users see, sorted
         self.hidden: set[int] = set()  # snapshots and image copies; none that is pending
-        self.damaged: set[int] = set()  # of the listed ones
+        self.damaged: set[int] = set()  # of the listed ones, like the next
+        self.attached: set[int] = set()
         self.branching: set[int] = set()
         self.flattening: set[int] = set()
         self.scheduled: set[int] = set()
         self.failing: set[int] = set()  # volumes with a schedule whose last run failed
-        self.clone_counts: Counter[int] = Counter()  # by source
-        self._found: dict[By, dict[int | str, set[int]]] = {by: {} for by in By}
+        self.unverified: set[int] = set()  # volumes with a schedule whose verification failed
+        self.uncovered: set[int] = set()
+        self.clone_count = 0
+        # Most names of snapshots have one id, which is stored without a list to save memory.
+        self._found: dict[By, dict[Any, int | list[int]]] = {by: {} for by in By}
+        self._backup_times: dict[str, list[tuple[int, int]]] = {}  # by policy, sorted
 
-    def find(self, by: By, key: int | str) -> Set[int]:
-        """The ids; good until the next change of the state."""
-        return self._found[by].get(key, frozenset())
+    def find(self, by: By, key: Hashable) -> Sequence[int]:
+        """The ids, sorted; good until the next change of the state."""
+        ids = self._found[by].get(key, ())
+        return (ids,) if isinstance(ids, int) else ids
+
+    def under(self, *kinds: By) -> list[int]:
+        """The ids under all keys of these kinds, in no order."""
+        return [i for by in kinds for key in self._found[by] for i in self.find(by, key)]
+
+    def of_pool(self, pool_id: int) -> list[int]:
+        """The ids of all its records, in no order."""
+        ids: list[int] = []
+        for by in (By.POOL_VOLUME, By.POOL_SNAPSHOT, By.POOL_TRASH, By.POOL_HIDDEN):
+            ids += self.find(by, pool_id)
+        return ids
 
     def attempts(self) -> list[int]:
-        return [int(attempt) for attempt in self._found[By.ATTEMPT]]
+        return list(self._found[By.ATTEMPT])
 
     def policy_names(self) -> list[str]:
         """Also of deleted policies that a volume still names."""
-        return [str(name) for name in self._found[By.POLICY]]
+        return list(self._found[By.POLICY])
+
+    def targets(self) -> list[Target]:
+        return list(self._found[By.TARGET])
+
+    def behind(self, policy: str, at_ms: int) -> list[int]:
+        """The volumes that the policy has not backed up since that time. Without a policy, those
+        with a schedule of their own whose backup is overdue at that time.
+        """
+        times = self._backup_times.get(policy, [])
+        return [volume_id for _, volume_id in times[: bisect_left(times, (at_ms, 0))]]
 
     def add(self, volume: Volume) -> None:
+        volume_id = volume.volume_id
         if volume.is_listed_snapshot:
-            insort(self.listed_ids, volume.volume_id)
+            _insert(self.listed_ids, volume_id)
         if volume.source_id:
-            self.clone_counts[volume.source_id] += 1
-        for ids in self._sets_of(volume):
-            ids.add(volume.volume_id)
+            self.clone_count += 1
+        for members in self._sets_of(volume):
+            members.add(volume_id)
         for by, key in _keys_of(volume):
-            self._found[by].setdefault(key, set()).add(volume.volume_id)
+            table = self._found[by]
+            if (ids := table.get(key)) is None:
+                table[key] = volume_id
+            elif isinstance(ids, int):
+                table[key] = sorted((ids, volume_id))
+            else:
+                _insert(ids, volume_id)
+        for policy, at_ms in _backup_times(volume) if volume.schedules else ():
+            insort(self._backup_times.setdefault(policy, []), (at_ms, volume_id))
 
     def remove(self, volume: Volume) -> None:
+        volume_id = volume.volume_id
         if volume.is_listed_snapshot:
-            del self.listed_ids[bisect_left(self.listed_ids, volume.volume_id)]
+            del self.listed_ids[bisect_left(self.listed_ids, volume_id)]
         if volume.source_id:
-            self.clone_counts[volume.source_id] -= 1
-            if not self.clone_counts[volume.source_id]:
-                del self.clone_counts[volume.source_id]
-        for ids in self._sets_of(volume):
-            ids.remove(volume.volume_id)
+            self.clone_count -= 1
+        for members in self._sets_of(volume):
+            members.remove(volume_id)
         for by, key in _keys_of(volume):
-            self._found[by][key].remove(volume.volume_id)
-            if not self._found[by][key]:
-                del self._found[by][key]
+            table = self._found[by]
+            if isinstance(ids := table[key], int):
+                del table[key]
+                continue
+            del ids[bisect_left(ids, volume_id)]
+            if len(ids) == 1:
+                table[key] = ids[0]
+        for policy, at_ms in _backup_times(volume):
+            times = self._backup_times[policy]
+            del times[bisect_left(times, (at_ms, volume_id))]
+            if not times:
+                del self._backup_times[policy]
 
     def _sets_of(self, volume: Volume) -> Iterator[set[int]]:
         if volume.hidden and not volume.is_pending and (volume.snapshot or volume.copy_of):
             yield self.hidden
         if volume.snapshot and volume.snapshot.damaged and not volume.hidden:
             yield self.damaged
-        if volume.is_branching:
+        if volume.attachments and volume.is_listed_snapshot:
+            yield self.attached
+        if volume.branch and volume.is_branching:
             yield self.branching
         if volume.flattening:
             yield self.flattening
-        if volume.schedules and not (volume.trashed or volume.is_standby):
+        if volume.uncovered:
+            yield self.uncovered
+        if volume.schedules and _runs_schedules(volume):
             yield self.scheduled
             if any(schedule.failure for schedule in volume.schedules):
                 yield self.failing
+            if any(schedule.verify_failure for schedule in volume.schedules):
+                yield self.unverified
 
 
-def _keys_of(volume: Volume) -> Iterator[tuple[By, int | str]]:
+def ids_after(ids: Sequence[int], after: int, limit: int) -> Sequence[int]:
+    """A page of sorted ids."""
+    start = bisect_right(ids, after)
+    return ids[start : start + limit]
+
+
+def common_ids(*lists: Sequence[int]) -> Sequence[int]:
+    """Intersects sorted ids, at the cost of the shortest list."""
+    found, *others = sorted(lists, key=len)
+    for ids in others:
+        found = [i for i in found if ids[bisect_right(ids, i) - 1] == i]
+    return found
+
+
+def _insert(ids: list[int], volume_id: int) -> None:
+    if ids and volume_id < ids[-1]:
+        insort(ids, volume_id)
+    else:
+        ids.append(volume_id)
+
+
+def _runs_schedules(volume: Volume) -> bool:
+    return not (volume.trashed or volume.is_standby)
+
+
+def _backup_times(volume: Volume) -> Iterator[tuple[str, int]]:
+    for each in volume.schedules:
+        if each.backup and _runs_schedules(volume):
+            yield each.policy, each.unsaved_since_ms if each.policy else each.overdue_after_ms
+
+
+def _keys_of(volume: Volume) -> _Keys:
+    """Each key at most once."""
+    keys: _Keys
+    if volume.snapshot:
+        keys = _snapshot_keys(volume, volume.snapshot)
+    elif volume.trashed:
+        keys = [(By.POOL_TRASH, volume.pool_id), (By.TRASH_NAME, volume.name)]
+    else:
+        keys = [(By.POOL_HIDDEN if volume.hidden else By.POOL_VOLUME, volume.pool_id)]
+    if volume.attachments:
+        keys += {(By.ATTACHED_TO, each.node_id) for each in volume.attachments}
+    if volume.publications:
+        keys += {(By.PUBLISHED_TO, each.node_id) for each in volume.publications}
     if volume.branch and not volume.branch.confirmed:
-        yield By.BRANCHING_FROM, volume.branch.snapshot_id
+        keys.append((By.BRANCHING_FROM, volume.branch.snapshot_id))
     if volume.copy_of:
-        yield By.COPY_OF, volume.copy_of
-    for name in filter(None, (*volume.uncovered, *(each.policy for each in volume.schedules))):
-        yield By.POLICY, name
+        keys.append((By.COPY_OF, volume.copy_of))
+    if volume.source_id:
+        keys.append((By.SOURCE, volume.source_id))
+    if volume.schedules or volume.uncovered:
+        keys += dict.fromkeys(_schedule_keys(volume))
     if volume.last_backup and volume.last_backup.backup:
-        yield By.LAST_BACKUP, volume.last_backup.backup
-    if volume.trashed:
-        yield By.TRASH_NAME, volume.name
+        keys.append((By.LAST_BACKUP, volume.last_backup.backup))
     if volume.mirror:
-        yield By.MIRROR, volume.mirror.name
+        keys.append((By.MIRROR, volume.mirror.name))
     if volume.former:
-        yield By.FORMER_MIRROR, volume.former.name
-    if volume.snapshot is None:
-        return
-    if volume.is_pending:
-        yield By.ATTEMPT, volume.snapshot.attempt
-        yield By.PENDING_OF, volume.snapshot.volume_id
-    elif not volume.hidden:
-        volume_name, _, short_name = volume.name.partition("@")
-        yield By.VOLUME_ID, volume.snapshot.volume_id
-        yield By.VOLUME_NAME, volume_name
-        yield By.SHORT_NAME, short_name
-        if volume.snapshot.group:
-            yield By.GROUP, volume.snapshot.group
-        if volume.snapshot.schedule.startswith(SNAPSHOT_MARK):
-            yield By.MIRROR_SNAPSHOT, volume.snapshot.schedule.removeprefix(SNAPSHOT_MARK)
+        keys.append((By.FORMER_MIRROR, volume.former.name))
+    return keys
+
+
+def _schedule_keys(volume: Volume) -> Iterator[tuple[By, Hashable]]:
+    pool_id, is_running = volume.pool_id, _runs_schedules(volume)
+    for name in volume.uncovered:
+        yield By.POLICY, name
+    for each in volume.schedules:
+        if policy := each.policy:
+            yield By.POLICY, policy
+            if not volume.trashed:
+                yield By.COVERED, (policy, pool_id)
+        if to := each.backup:
+            yield By.TARGET, Target(to.url, to.repository, to.owner, pool_id, policy, is_running)
+
+
+def _snapshot_keys(snapshot: Volume, facts: Snapshot) -> _Keys:
+    if facts.attempt:
+        pending = (By.ATTEMPT, facts.attempt), (By.PENDING_OF, facts.volume_id)
+        return [(By.POOL_HIDDEN, snapshot.pool_id), *pending]
+    if snapshot.hidden:
+        return [(By.POOL_HIDDEN, snapshot.pool_id)]
+    volume_name, _, short_name = snapshot.name.partition("@")
+    keys: _Keys = [
+        (By.POOL_SNAPSHOT, snapshot.pool_id),
+        (By.VOLUME_ID, facts.volume_id),
+        (By.VOLUME_NAME, volume_name),
+        (By.SHORT_NAME, short_name),
+    ]
+    if facts.group:
+        keys.append((By.GROUP, facts.group))
+    if facts.schedule.startswith(SNAPSHOT_MARK):
+        keys.append((By.MIRROR_SNAPSHOT, facts.schedule.removeprefix(SNAPSHOT_MARK)))
+    for label, value in snapshot.labels:
+        if label == CSI_BACKUP_LABEL:
+            keys.append((By.CSI_BACKUP, value))
+    return keys

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from bisect import bisect_right, insort
 from collections import Counter, deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NoReturn, TypeVar
 
@@ -19,7 +19,7 @@ from metaserver.domain.acyclic import untrack
 from metaserver.domain.lineage import Lineage
 from metaserver.domain.log_version import LOG_0_1, LOG_0_2
 from metaserver.domain.results import PostponedError, Reason, RefusedError
-from metaserver.domain.snapshot_index import By, SnapshotIndex
+from metaserver.domain.snapshot_index import By, SnapshotIndex, ids_after
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.attachments.records import Node
 from metaserver.features.chunkservers.records import (
@@ -155,14 +155,15 @@ class MetaState:
         self.volume_bytes = 0
         self.provisioned_bytes: Counter[int] = Counter()  # by pool
         self.trash: dict[int, Trashed] = {}  # by volume, in no order that replicas share
+        self.trash_bytes: Counter[int] = Counter()  # by pool
+        self.plain_ids: list[int] = []  # sorted
+        self.unmatched: set[int] = set()  # volumes that changed since policies were matched to them
         self.attachment_count = 0
         self.migrating: set[int] = set()  # volumes with two exclusive attachments
         self.export_changes: Counter[str] = Counter()  # by gateway, for polls that wait
         self._exports_of_gateway: dict[str, set[int]] = {}
         self._volume_id_of_name: dict[str, int] = {}
-        self._volume_ids: list[int] = []
-        self._volumes_of_pool: dict[int, int] = {}
-        self._publications_of_node: Counter[str] = Counter()
+        self._shares_of_server: dict[str, set[int]] = {}
         self._shares_of_node: dict[str, set[int]] = {}
         self._unfenced: dict[int, None] = {}
         self._deletions_of_pool: dict[int, dict[int, Deletion]] = {}
@@ -246,6 +247,10 @@ class MetaState:
         """In order of id."""
         return [self.shares[i] for i in sorted(self._shares_of_node.get(node_id, ()))]
 
+    def shares_served_by(self, node_id: str) -> list[Share]:
+        """In order of id."""
+        return [self.shares[i] for i in sorted(self._shares_of_server.get(node_id, ()))]
+
     def exports_on(self, gateway: str) -> list[Export]:
         """In order of id."""
         return [self.exports[i] for i in sorted(self._exports_of_gateway.get(gateway, ()))]
@@ -267,21 +272,46 @@ class MetaState:
                 else f"End the export with `curve gateway unexport {volume.name}`.",
             )
 
-    def volumes_after(self, volume_id: int, limit: int) -> list[Volume]:
+    def volumes_after(self, volume_id: int, limit: int, pool_name: str = "") -> list[Volume]:
         """In order of id."""
-        start = bisect_right(self._volume_ids, volume_id)
-        return [self.volumes[i] for i in self._volume_ids[start : start + limit]]
+        return [self.volumes[i] for i in ids_after(self.plain_ids_in(pool_name), volume_id, limit)]
+
+    def in_table_order(self, volume_ids: Iterable[int]) -> Iterator[Volume]:
+        """For released commands whose result depends on this order (R16). It reads no other record,
+        but for several ids it passes over the table's keys.
+        """
+        ids = set(volume_ids)
+        ordered = filter(ids.__contains__, self.volumes) if len(ids) > 1 else ids
+        return map(self.volumes.__getitem__, ordered)
+
+    def ids_in_pool(self, by: By, pool_name: str) -> Sequence[int]:
+        """Sorted. The pool of a key may have been deleted, and then has none."""
+        pool = self.pool_of_name(pool_name)
+        return self.snapshots.find(by, pool.pool_id) if pool else ()
+
+    def plain_ids_in(self, pool_name: str) -> Sequence[int]:
+        """Sorted; without a name, those of all pools."""
+        return self.ids_in_pool(By.POOL_VOLUME, pool_name) if pool_name else self.plain_ids
+
+    def transfers_named(self, volume_name: str) -> list[Transfer]:
+        """The open and ended ones of a volume, which may be deleted by now. In order of id."""
+        volume, table = self.find_volume(volume_name, 0), self.transfers
+        ids = [volume.volume_id] if volume else []
+        for by in (By.VOLUME_NAME, By.TRASH_NAME):
+            ids += self.snapshots.find(by, volume_name)
+        found = table.ended | {each.transfer_id: each for i in ids for each in table.of(i)}
+        return [found[i] for i in sorted(found) if found[i].name.partition("@")[0] == volume_name]
 
     @property
     def plain_volume_count(self) -> int:
-        return len(self._volume_ids)
+        return len(self.plain_ids)
 
     def volume_count(self, pool_id: int) -> int:
-        return self._volumes_of_pool.get(pool_id, 0)
+        return len(self.snapshots.find(By.POOL_VOLUME, pool_id))
 
     def published_to(self, node_id: str) -> int:
         """How many volumes are."""
-        return self._publications_of_node[node_id]
+        return len(self.snapshots.find(By.PUBLISHED_TO, node_id))
 
     def pool_of_name(self, name: str) -> Pool | None:
         return next((pool for pool in self.pools.values() if pool.name == name), None)
@@ -330,7 +360,7 @@ class MetaState:
         self._index(volume)
         was_plain = before is not None and before.is_plain
         if volume.is_plain and not was_plain:
-            insort(self._volume_ids, volume.volume_id)
+            insort(self.plain_ids, volume.volume_id)
         elif was_plain and not volume.is_plain:
             self._unlist(volume)
         if volume.fenced_seq < volume.fence_seq:
@@ -347,12 +377,15 @@ class MetaState:
         self._unfenced.pop(volume.volume_id, None)
         self.drop_share(volume.volume_id)
         self.drop_export(volume.volume_id)
+        self.unmatched.discard(volume.volume_id)
 
     def _index(self, volume: Volume) -> None:
         if volume.owns_name:
             self._volume_id_of_name[volume.name] = volume.volume_id
         if volume.trashed:
             self.trash[volume.volume_id] = volume.trashed
+        if volume.snapshot is None:
+            self.unmatched.add(volume.volume_id)
         self.snapshots.add(volume)
         self._count(volume, 1)
 
@@ -365,21 +398,20 @@ class MetaState:
 
     def _count(self, volume: Volume, sign: int) -> None:
         if volume.is_plain:
-            self._volumes_of_pool[volume.pool_id] = self.volume_count(volume.pool_id) + sign
             self.volume_bytes += sign * volume.size_bytes
             self.provisioned_bytes[volume.pool_id] += sign * volume.size_bytes
+        elif volume.trashed:
+            self.trash_bytes[volume.pool_id] += sign * volume.size_bytes
         self.attachment_count += sign * len(volume.attachments)
-        if volume.exclusive_attachments[1:]:
+        if volume.attachments and volume.exclusive_attachments[1:]:
             (self.migrating.add if sign > 0 else self.migrating.discard)(volume.volume_id)
-        for publication in volume.publications:
-            self._publications_of_node[publication.node_id] += sign
 
     def _unlist(self, volume: Volume) -> None:
-        del self._volume_ids[bisect_right(self._volume_ids, volume.volume_id) - 1]
+        del self.plain_ids[bisect_right(self.plain_ids, volume.volume_id) - 1]
 
     def drop_pool(self, pool: Pool) -> None:
         """With all its volume records, deletions, copysets and moves."""
-        for volume in [each for each in self.volumes.values() if each.pool_id == pool.pool_id]:
+        for volume in list(self.in_table_order(self.snapshots.of_pool(pool.pool_id))):
             self.drop_volume(volume)
         for volume_id in self._deletions_of_pool.pop(pool.pool_id, ()):
             del self.deletions[volume_id]
@@ -415,16 +447,22 @@ class MetaState:
     def put_share(self, share: Share) -> None:
         self.changes.volumes.add(share.volume_id)
         if before := self.shares.get(share.volume_id):
-            self._unindex_clients(before)
+            self._unindex_share(before)
         self.shares[share.volume_id] = share
+        self.unmatched.add(share.volume_id)
+        self._shares_of_server.setdefault(share.server, set()).add(share.volume_id)
         for client in share.clients:
             self._shares_of_node.setdefault(client.node_id, set()).add(share.volume_id)
 
     def drop_share(self, volume_id: int) -> None:
         if share := self.shares.pop(volume_id, None):
-            self._unindex_clients(share)
+            self._unindex_share(share)
+            self.unmatched.add(volume_id)
 
-    def _unindex_clients(self, share: Share) -> None:
+    def _unindex_share(self, share: Share) -> None:
+        self._shares_of_server[share.server].remove(share.volume_id)
+        if not self._shares_of_server[share.server]:
+            del self._shares_of_server[share.server]
         for node_id in {client.node_id for client in share.clients}:
             self._shares_of_node[node_id].remove(share.volume_id)
             if not self._shares_of_node[node_id]:

@@ -64,7 +64,7 @@ class _Metaserver(Collector):
             "volume_bytes": state.volume_bytes,
             "snapshots": len(state.snapshots.listed_ids),
             "snapshots_damaged": len(state.snapshots.damaged),
-            "clones": state.snapshots.clone_counts.total(),
+            "clones": state.snapshots.clone_count,
             "schedules_failing": len(state.snapshots.failing),
             "attachments": state.attachment_count,
             "deletions_pending": len(state.deletions),

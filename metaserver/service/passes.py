@@ -27,6 +27,7 @@ PASS_SECONDS = 0.5
 # When nothing is wanted there is nothing to try again, and what changes says so: only a safeguard.
 _IDLE_SECONDS = 10.0
 _LOOK_SECONDS = 0.02
+_SLICE_SECONDS = 0.01
 _Item = TypeVar("_Item")
 
 
@@ -89,11 +90,15 @@ async def until(replicator: Replicator, condition: Callable[[], bool], seconds: 
 
 
 async def in_slices(items: Iterable[_Item], count: int = 200) -> AsyncIterator[_Item]:
-    """Yields the items that are there now, and lets the loop do other work after each `count`."""
+    """Yields the items that are there now, and lets the loop do other work after each `count`, or
+    sooner if they take long. A generator runs to its end first, so it must be cheap.
+    """
+    pause_at = clock.monotonic() + _SLICE_SECONDS
     for number, item in enumerate(list(items), 1):
         yield item
-        if number % count == 0:
+        if number % count == 0 or clock.monotonic() > pause_at:
             await asyncio.sleep(0)
+            pause_at = clock.monotonic() + _SLICE_SECONDS
 
 
 async def for_each(

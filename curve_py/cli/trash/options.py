@@ -25,9 +25,10 @@ def chosen_volumes(
     """Looks only among those that the key may see. Raises CurveError."""
     if bool(names) == bool(volume_ids):
         raise InvalidError("Give either the name of the volume or --id.", "See: curve trash list")
-    trashed, chosen = list(cluster.trash().list()), []
-    for wanted in dict.fromkeys([*names, *volume_ids]):
-        found = [each for each in trashed if wanted in (each.name, each.volume_id)]
+    chosen: list[TrashedVolume] = []
+    given: Sequence[str | int] = names or volume_ids
+    for wanted in dict.fromkeys(given):
+        found = cluster.trash().find(wanted)
         if not found:
             called = f"'{wanted}'" if names else f"with the id {wanted}"
             raise NotFoundError(

@@ -72,10 +72,9 @@ def run(
 def _attached_snapshots(cluster: Cluster) -> list[VolumeInfo]:
     found = []
     with contextlib.suppress(UnsupportedError, ForbiddenError):  # old metaservers; a node's key
-        for snapshot in cluster.snapshots().list():
-            if snapshot.attachment_count:
-                with contextlib.suppress(NotFoundError):  # deleted meanwhile
-                    found.append(cluster.volumes().get(snapshot.name))
+        for snapshot in cluster.snapshots().list(only_attached=True):
+            with contextlib.suppress(NotFoundError):  # deleted meanwhile
+                found.append(cluster.volumes().get(snapshot.name))
     return found
 
 

@@ -100,7 +100,8 @@ def unschedule_metadata() -> Operation[None]:
 
 
 def metadata_schedule() -> Operation[BackupPlan | None]:
-    found = (yield from _call("ListTransfers", pb.ListTransfersRequest())).metadata_schedule
+    request = pb.ListTransfersRequest(page=pb.TransferPage(limit=1))
+    found = (yield from _call("ListTransfers", request)).metadata_schedule
     return backup_plan(found.target, found.every_seconds, found.backed_up_at_ms)
 
 

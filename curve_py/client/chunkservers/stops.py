@@ -78,7 +78,7 @@ def _message(servers: Set[Server]) -> pb.Servers:
 def gather() -> Operation[Evidence]:
     """The evidence for the rule, as a client can learn it."""
     status = yield from _fresh_status()
-    moves = (yield Rpc("ListTasks", pb.ListTasksRequest(), _CALL_SECONDS)).running
+    moves = (yield Rpc("ListTasks", pb.ListTasksRequest(page={"limit": 1}), _CALL_SECONDS)).running
     learners = {move.copyset_id: move.target for move in moves if move.step != pb.MOVE_STEP_REMOVE}
     stores = {each.store_id: each for each in status.chunkservers}
     reports: dict[bytes, dict[int, common_pb2.ReplicaReport]] = {}

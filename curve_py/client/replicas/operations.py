@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.proto import meta_pb2 as pb
+from curve_py.proto.transfer_pb2 import TransferPage
 from curve_py.records.chunkservers import store_id_bytes
 from curve_py.records.replicas import (
     CopysetInfo,
@@ -16,10 +17,33 @@ from curve_py.records.replicas import (
     task_list,
 )
 
+_TRANSFERS_PER_PAGE = 1000
+
 
 def tasks() -> Operation[TaskList]:
-    answer = yield Rpc("ListTasks", pb.ListTasksRequest())
+    answer = page = yield from task_page()
+    while page.next_after_id:
+        page = yield from task_page(page.next_after_id)
+        answer.transfers.extend(page.transfers)
     return task_list(answer)
+
+
+def task_page(
+    after_id: int = 0, limit: int = _TRANSFERS_PER_PAGE, volume: str = ""
+) -> Operation[pb.ListTasksResponse]:
+    """All moves and a page of the transfers. It also pages the answer of a leader before 0.4.0."""
+    page = TransferPage(after_id=after_id, limit=limit, volume_name=volume)
+    answer: pb.ListTasksResponse = yield Rpc("ListTasks", pb.ListTasksRequest(page=page))
+    found = [
+        each
+        for each in answer.transfers
+        if each.id > after_id and volume in ("", each.name.partition("@")[0])
+    ]
+    if found[limit:]:
+        answer.next_after_id = found[limit - 1].id
+    answer.ClearField("transfers")
+    answer.transfers.extend(found[:limit])
+    return answer
 
 
 def copysets(copyset_id: int) -> Operation[list[CopysetInfo]]:

@@ -40,10 +40,15 @@ class Snapshots:
         return run(self._client, operations.get(name, with_space))
 
     def list(
-        self, volume: str = "", *, group: str = "", with_space: bool = False
+        self,
+        volume: str = "",
+        *,
+        group: str = "",
+        with_space: bool = False,
+        only_attached: bool = False,
     ) -> Iterator[SnapshotInfo]:
         """Yields the snapshots, oldest first: all of them, or those of a volume or a group."""
-        pages = operations.SnapshotPages(volume, group, with_space)
+        pages = operations.SnapshotPages(volume, group, with_space, only_attached)
         while pages.has_more:
             yield from run(self._client, pages.next_page())
 

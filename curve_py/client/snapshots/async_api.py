@@ -41,10 +41,15 @@ class AsyncSnapshots:
         return await run_async(self._client, operations.get(name, with_space))
 
     async def list(
-        self, volume: str = "", *, group: str = "", with_space: bool = False
+        self,
+        volume: str = "",
+        *,
+        group: str = "",
+        with_space: bool = False,
+        only_attached: bool = False,
     ) -> AsyncIterator[SnapshotInfo]:
         """Yields the snapshots, oldest first: all of them, or those of a volume or a group."""
-        pages = operations.SnapshotPages(volume, group, with_space)
+        pages = operations.SnapshotPages(volume, group, with_space, only_attached)
         while pages.has_more:
             for item in await run_async(self._client, pages.next_page()):
                 yield item

@@ -72,8 +72,11 @@ def rollback(name: str) -> Operation[VolumeInfo]:
 class SnapshotPages:
     """A position in the list of snapshots, which the metaservers return one page at a time."""
 
-    def __init__(self, volume: str, group: str, with_space: bool) -> None:
+    def __init__(
+        self, volume: str, group: str, with_space: bool, only_attached: bool = False
+    ) -> None:
         self.has_more = True
+        self._only_attached = only_attached  # older metaservers list all
         volume, _, short_name = volume.partition("@")
         self._request = partial(
             pb.ListSnapshotsRequest,
@@ -81,6 +84,7 @@ class SnapshotPages:
             short_name=short_name,
             group=group,
             with_space=with_space,
+            only_attached=only_attached,
         )
         self._after_id = 0
 
@@ -89,7 +93,8 @@ class SnapshotPages:
         self.has_more = page.more and bool(page.snapshots)
         if self.has_more:
             self._after_id = page.snapshots[-1].id
-        return [snapshot_info(message) for message in page.snapshots]
+        wanted = (e for e in page.snapshots if e.attachment_count or not self._only_attached)
+        return [snapshot_info(message) for message in wanted]
 
 
 # --- Schedules ----------------------------------------------------------------------------------

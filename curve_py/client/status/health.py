@@ -138,7 +138,8 @@ def ask_nodes(addresses: Sequence[str]) -> Operation[dict[str, pb.NodeStatus | C
 def _idle_tasks(status: pb.ClusterStatus) -> Operation[list[pb.Task]]:
     if not status.recovery.running or status.recovery.bytes_per_second:
         return []
-    return list((yield Rpc("ListTasks", pb.ListTasksRequest(), _ANSWER_SECONDS)).running)
+    request = pb.ListTasksRequest(page={"limit": 1})
+    return list((yield Rpc("ListTasks", request, _ANSWER_SECONDS)).running)
 
 
 def _copysets_on_full_stores(status: pb.ClusterStatus) -> Operation[list[pb.Copyset]]:

@@ -24,6 +24,10 @@ class Trash:
             volumes, after = run(self._client, operations.page(pool, after))
             yield from volumes
 
+    def find(self, volume: str | int) -> tuple[TrashedVolume, ...]:
+        """Returns the volumes in the trash that had this name, or the one with this id."""
+        return run(self._client, operations.find(volume))
+
     def restore(self, volume: str | int, *, new_name: str = "") -> VolumeInfo:
         """Brings a volume back with its data, id and UUID. `volume` is its name or its id."""
         return run(self._client, operations.restore(volume, new_name))

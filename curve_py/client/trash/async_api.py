@@ -26,6 +26,10 @@ class AsyncTrash:
             for item in volumes:
                 yield item
 
+    async def find(self, volume: str | int) -> tuple[TrashedVolume, ...]:
+        """Returns the volumes in the trash that had this name, or the one with this id."""
+        return await run_async(self._client, operations.find(volume))
+
     async def restore(self, volume: str | int, *, new_name: str = "") -> VolumeInfo:
         """Brings a volume back with its data, id and UUID. `volume` is its name or its id."""
         return await run_async(self._client, operations.restore(volume, new_name))

@@ -27,10 +27,12 @@ class TrashedVolume:
 
 
 def page(
-    pool: str, after: int, limit: int = PAGE_MAX
+    pool: str, after: int, limit: int = PAGE_MAX, name: str = ""
 ) -> Operation[tuple[list[TrashedVolume], int | None]]:
     """Returns the volumes with an id above `after`, and `after` of the next page, if any."""
-    request = pb.ListTrashRequest(pool_name=pool, after_volume_id=after, limit=min(limit, PAGE_MAX))
+    request = pb.ListTrashRequest(
+        pool_name=pool, after_volume_id=after, limit=min(limit, PAGE_MAX), name=name
+    )
     answer = yield from feature_call("trash", "ListTrash", request)
     volumes = [
         TrashedVolume(
@@ -44,8 +46,21 @@ def page(
             dict(each.labels),
         )
         for each in answer.volumes
+        if name in ("", each.name)  # older metaservers list all
     ]
     return volumes, answer.next_after_volume_id or None
+
+
+def find(volume: str | int) -> Operation[tuple[TrashedVolume, ...]]:
+    found: list[TrashedVolume] = []
+    if isinstance(volume, str):
+        after: int | None = 0
+        while after is not None:
+            volumes, after = yield from page("", after, name=volume)
+            found += volumes
+    elif 0 < volume < 2**64:
+        found, _ = yield from page("", volume - 1, 1)
+    return tuple(each for each in found if volume in (each.name, each.volume_id))
 
 
 def restore(volume: str | int, new_name: str) -> Operation[VolumeInfo]:

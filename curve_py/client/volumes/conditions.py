@@ -22,12 +22,14 @@ class VolumeCondition:
 
 
 def get_conditions(
-    volume_ids: Sequence[int], *, without_space: bool = False
+    volume_ids: Sequence[int], *, without_space: bool = False, without_healthy: bool = False
 ) -> Operation[list[VolumeCondition]]:
     found: list[VolumeCondition] = []
     for start in range(0, len(volume_ids), CONDITION_VOLUMES_MAX):
         part = volume_ids[start : start + CONDITION_VOLUMES_MAX]
-        request = pb.GetVolumeConditionsRequest(volume_ids=part, without_space=without_space)
+        request = pb.GetVolumeConditionsRequest(
+            volume_ids=part, without_space=without_space, without_healthy=without_healthy
+        )
         answer = yield from feature_call("health of volumes", "GetVolumeConditions", request)
         found += (
             VolumeCondition(

@@ -9,6 +9,7 @@ export const VOLUMES_PER_PAGE = 50;
 const EVENTS_PER_PAGE = 50;
 const BUSIEST_MAX = 5;
 const LIST_MAX = 500;
+const TASKS_MAX = 1500; // A policy can queue a backup of every volume.
 const READ_SECONDS = 15;
 const SLOW_SECONDS = 90; // for changes, and for reading backup repositories
 
@@ -62,10 +63,10 @@ const get = (path, query = {}, options = { seconds: READ_SECONDS }) =>
 const post = (path, body, s3) => request("POST", path, body, { s3 });
 
 /** @type {(path: string, field: string) => Promise<Answer[]>} The items of all pages. */
-async function all(path, field) {
+async function all(path, field, query = {}, countMax = Infinity) {
   const items = [];
-  for (let after = 0; after !== null; ) {
-    const page = await get(path, { after, limit: LIST_MAX });
+  for (let after = 0; after !== null && items.length < countMax; ) {
+    const page = await get(path, { ...query, after, limit: LIST_MAX });
     items.push(...page[field]);
     after = page.next;
   }
@@ -84,9 +85,9 @@ export const pools = () => all("pools", "pools");
 export const shares = () => all("shares", "shares");
 export const mirrors = () => all("mirrors", "mirrors");
 export const trash = () => all("trash", "volumes");
-export const transfers = () => all("tasks", "transfers");
+export const transfers = (volume = "") => all("tasks", "transfers", { volume }, TASKS_MAX);
 export const metaservers = async () => (await get("metaservers")).members;
-export const tasks = () => get("tasks");
+export const tasks = () => get("tasks", { limit: 1 });
 export const events = (search, kind, after) =>
   get("events", { search, kind, after, limit: EVENTS_PER_PAGE });
 

@@ -18,6 +18,7 @@ from metaserver.domain.fencing import without_attachments
 from metaserver.domain.key_scope import holds
 from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
 from metaserver.domain.results import Done, Reason, RefusedError
+from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING
 from metaserver.features.access.records import KeyRecord, KeyRevoked
@@ -140,12 +141,13 @@ def revoke_key(state: MetaState, command: RevokeKey) -> KeyRevoked:
     key = need_key(state, command.name)
     disown(state, key, command.heir, command.at_ms)
     fenced = []
-    for volume in [each for each in state.volumes.values() if each.attachments and key.public_keys]:
+    attached = set(state.snapshots.under(By.ATTACHED_TO)) if key.public_keys else ()
+    held = (i for i in attached if any(holds(state, key, a) for a in state.volumes[i].attachments))
+    for volume in list(state.in_table_order(held)):
         remaining = tuple(a for a in volume.attachments if not holds(state, key, a))
-        if remaining != volume.attachments:
-            changed = replace(volume, version=state.next_version())
-            state.put_volume(without_attachments(changed, remaining))
-            fenced.append(volume.volume_id)
+        changed = replace(volume, version=state.next_version())
+        state.put_volume(without_attachments(changed, remaining))
+        fenced.append(volume.volume_id)
     key = replace(key, public_keys=(), revoked_at_ms=key.revoked_at_ms or command.at_ms)
     state.keys[key.name] = key
     if command.forget:

@@ -19,6 +19,7 @@ from curve_py.proto.keys_pb2 import CreateKeyRequest
 from curve_py.service.callers import caller
 from metaserver.api.rpc import CLUSTER_ADMINS, SERVERS, Calls, rpc
 from metaserver.domain.event_texts import Text
+from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.features.access.commands import NAME_CHARACTERS_MAX
 from metaserver.features.access.rpc import KeyCalls
@@ -95,10 +96,9 @@ def _check_name_is_free(state: MetaState, key_name: str, node_id: str) -> None:
 
 
 def _is_in_use(state: MetaState, node_id: str) -> bool:
-    volumes = state.volumes.values()
-    return (
+    return bool(
         node_id in state.nodes
-        or any(each.node_id == node_id for volume in volumes for each in volume.publications)
-        or any(each.node_id == node_id for volume in volumes for each in volume.attachments)
-        or any(each.node_id == node_id for share in state.shares.values() for each in share.clients)
+        or state.published_to(node_id)
+        or state.snapshots.find(By.ATTACHED_TO, node_id)
+        or state.shares_published_to(node_id)
     )

@@ -61,6 +61,7 @@ from metaserver.features.attachments.records import Attachment, AttachMode, Node
 from metaserver.features.transfers.records import TransferKind
 from metaserver.features.volumes.records import VolumeContent
 from metaserver.service.acting_key import acting_key, own_request_id
+from metaserver.service.passes import in_slices
 
 _HOLDER_CHARACTERS_MAX = 256
 
@@ -111,8 +112,8 @@ def _check_sectors_do_not_matter(state: MetaState, request: pb.AttachVolumeReque
     if volume is None or volume.sector_bytes == SECTOR_BYTES:
         return
     is_device = request.node_id or request.gateway or request.holder.startswith(NVME_EXPORT_HOLDER)
-    backups = (t for t in state.transfers.open.values() if t.kind is TransferKind.BACKUP)
-    if is_device or any(each.holder == request.holder for each in backups):
+    tasks = state.transfers.held_by(request.holder)
+    if is_device or any(each.kind is TransferKind.BACKUP for each in tasks):
         raise UnsupportedError(
             f"Volume '{volume.name}' has sectors of {volume.sector_bytes} bytes, which "
             f"{request.holder} is too old for.",
@@ -241,7 +242,8 @@ class AttachmentCalls(Calls):
     @rpc(VIEWERS)
     async def ListNodes(self, request: pb.ListNodesRequest, _: Any) -> pb.ListNodesResponse:
         state = await self._replicator.read_barrier()
-        return pb.ListNodesResponse(nodes=[node_message(n) for n in state.nodes.values()])
+        nodes = [node_message(each) async for each in in_slices(state.nodes.values())]
+        return pb.ListNodesResponse(nodes=nodes)
 
     @rpc(PROVISIONERS, VOLUME_ID)
     async def PublishVolume(self, request: pb.PublishVolumeRequest, context: Any) -> pb.Volume:

@@ -24,6 +24,7 @@ from metaserver.api.rest.backend import Backend
 from metaserver.api.rest.shapes import PAGE_MAX
 from metaserver.domain.key_scope import forbid
 from metaserver.domain.repositories import may_use
+from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.transfers import is_paused
 from metaserver.features.transfers.records import Remote, Transfer, TransferKind
@@ -84,16 +85,25 @@ async def access_to(
 
 
 async def _remotes(state: MetaState, volume_name: str, *, with_ended: bool) -> list[Remote]:
-    """Those of schedules, then those of transfers; of each, the newest first."""
+    """Those of schedules, then those of transfers; of each, the newest first. Of the volumes that
+    share a target, the newest stands for all.
+    """
     remotes: list[Remote] = []
-    scheduled = sorted(state.snapshots.scheduled, reverse=True)
-    async for volume in in_slices(state.volumes[i] for i in scheduled):
-        if volume_name in ("", volume.name) and is_visible(state, volume.volume_id):
+    index, table = state.snapshots, state.transfers
+    if volume_name:
+        named = state.find_volume(volume_name, 0)
+        ids = {named.volume_id} & index.scheduled if named else set()
+        transfers = state.transfers_named(volume_name)
+        transfers.sort(key=lambda each: each.transfer_id in table.open)
+    else:
+        ids = {index.find(By.TARGET, to)[-1] for to in index.targets() if to.is_running}
+        transfers = [*table.ended.values(), *table.open.values()]
+    async for volume in in_slices(state.volumes[i] for i in sorted(ids, reverse=True)):
+        if is_visible(state, volume.volume_id):
             remotes += (each.backup for each in volume.schedules if each.backup)
-    ended = state.transfers.ended.values() if with_ended else ()
-    async for transfer in in_slices(reversed([*ended, *state.transfers.open.values()])):
-        is_named = volume_name in ("", transfer.name.partition("@")[0])
-        if is_named and _uses_repository(transfer) and is_visible(state, transfer.volume_id):
+    async for transfer in in_slices(reversed(transfers)):
+        is_wanted = with_ended or transfer.transfer_id in table.open
+        if is_wanted and _uses_repository(transfer) and is_visible(state, transfer.volume_id):
             remotes.append(transfer.remote)
     return remotes
 

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Sequence
+import asyncio
+import heapq
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import islice
 from typing import Literal
 
 from fastapi import APIRouter
@@ -16,7 +18,8 @@ from curve_py.errors import NotFoundError
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Limit, Page, PathName, page_of
-from metaserver.domain.state import not_found
+from metaserver.domain.snapshot_index import By
+from metaserver.domain.state import MetaState, not_found
 from metaserver.features.volumes.records import Volume
 from metaserver.features.volumes.rest import NewClone, volume_of
 from metaserver.features.volumes.rest import Volume as VolumeAnswer
@@ -24,6 +27,8 @@ from metaserver.service.acting_key import is_visible, own_pool
 from metaserver.service.passes import in_slices
 
 router = APIRouter()
+
+_LEAVES_PER_SLICE = 200
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,25 +54,32 @@ async def get_family(
 ) -> FamilyPage:
     """The tree of snapshots and clones that the volume is in. Parents precede their children."""
     state = await cluster.current_state()
-    top, volumes = state.find_volume(name, 0), dict(state.volumes)
     if own_pool():  # the leader refuses a volume of another pool
         await cluster.run(get_volume(name))
-        volumes = {i: volumes[i] async for i in in_slices(volumes) if is_visible(state, i)}
-    if top is None or top.hidden or top.volume_id not in volumes:
+    top = state.find_volume(name, 0)
+    if top is None or not _is_shown(state, top):
         raise NotFoundError(not_found(name, 0))
-    while (parent := volumes.get(_parent_id(top))) and not (parent.hidden or parent.trashed):
+    while (parent := state.volumes.get(_parent_id(top))) and _is_shown(state, parent):
         top = parent
-    children: defaultdict[int, list[int]] = defaultdict(list)
-    async for volume in in_slices(volumes.values()):
-        if volume.is_plain or volume.is_listed_snapshot:
-            children[_parent_id(volume)].append(volume.volume_id)
-    deleted_id = _parent_id(top)
-    ids = [deleted_id or top.volume_id]
-    for member_id in ids:  # breadth first: the list grows as it is read
-        ids += children.get(member_id, ())
-    page, following = page_of(ids, after, limit)
-    members = [_deleted_parent(top) if i == deleted_id else _member(volumes[i]) for i in page]
-    return FamilyPage(members, next=following)
+    members = [_deleted_parent(top) if _parent_id(top) else _member(top)]
+    for number, member in enumerate(members, 1):  # breadth first: the list grows as it is read
+        if (missing := after + limit + 1 - len(members)) <= 0:
+            break
+        children = list(islice(_children(state, member.id), missing))
+        members += [_member(each) async for each in in_slices(children)]
+        if children or number % _LEAVES_PER_SLICE == 0:
+            await asyncio.sleep(0)
+    page, following = page_of(members, after, limit)
+    return FamilyPage(page, next=following)
+
+
+def _is_shown(state: MetaState, volume: Volume) -> bool:
+    return (volume.is_plain or volume.is_listed_snapshot) and is_visible(state, volume.volume_id)
+
+
+def _children(state: MetaState, parent_id: int) -> Iterator[Volume]:
+    ids = heapq.merge(*(state.snapshots.find(by, parent_id) for by in (By.VOLUME_ID, By.SOURCE)))
+    return (each for each in map(state.volumes.__getitem__, ids) if _is_shown(state, each))
 
 
 def _parent_id(volume: Volume) -> int:

@@ -43,6 +43,7 @@ from metaserver.features.gateways.duties import Gateways
 from metaserver.features.gateways.records import Export
 from metaserver.features.volumes.records import Volume
 from metaserver.service.acting_key import is_visible, narrow
+from metaserver.service.passes import in_slices
 
 _WAIT_SECONDS_MAX = 3.0  # well within one try of a client
 
@@ -101,7 +102,10 @@ class GatewayCalls(Calls):
         state, heartbeats = await self._replicator.read_barrier(), self._gateways.heartbeats
         gateways = gateway_messages(state, heartbeats)
         answer, size_bytes = pb.ListExportsResponse(gateways=gateways), 0
-        for volume_id in sorted(i for i in state.exports if i > request.after_volume_id):
+        ids = sorted(i for i in state.exports if i > request.after_volume_id)
+        async for volume_id in in_slices(ids):
+            if volume_id not in state.exports:
+                continue
             if size_bytes > PAGE_BYTES:
                 answer.next_after_volume_id = answer.exports[-1].volume_id
                 break

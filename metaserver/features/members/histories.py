@@ -7,6 +7,7 @@ after it has heard from a metaserver of the other side. Thread: the asyncio loop
 
 from __future__ import annotations
 
+import asyncio
 import heapq
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -31,9 +32,11 @@ class HistoryCalls(Calls):
 
     @rpc(CLUSTER_ADMINS, on_followers=True)
     async def GetHistory(self, request: pb.GetHistoryRequest, _: Any) -> pb.History:
-        volumes = self._state.volumes.values()
+        volumes = list(self._state.volumes.values())
         named = (each for each in volumes if each.is_plain or each.is_listed_snapshot)
-        newest = heapq.nlargest(OBJECTS_MAX, named, key=lambda each: each.created_at_ms)
+        newest = await asyncio.to_thread(
+            lambda: heapq.nlargest(OBJECTS_MAX, named, key=lambda each: each.created_at_ms)
+        )
         return pb.History(
             node_id=self._listed.node_id,
             contradicted=self._node.status().contradicted,

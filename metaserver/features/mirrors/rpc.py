@@ -33,7 +33,7 @@ from metaserver.features.mirrors.steps import MirrorCallsBase
 from metaserver.features.shares.duties import Shares
 from metaserver.service.acting_key import acting_key, own_pool
 from metaserver.service.metaserver import DEFAULT_POOL
-from metaserver.service.passes import until
+from metaserver.service.passes import in_slices, until
 
 _LOOK_SECONDS, _BUSY_LOOK_SECONDS = 10.0, 2.5
 _BRANCH_SECONDS = 3.0
@@ -78,7 +78,11 @@ class MirrorCalls(MirrorCallsBase):
     @rpc(VIEWERS)
     async def ListMirrors(self, request: pb.ListMirrorsRequest, _: Any) -> pb.MirrorList:
         state = await self._replicator.read_barrier()
-        found = (mirror_message(state, self._sightings, each) for each in visible_mirrors(state))
+        found = [
+            mirror_message(state, self._sightings, mirror)
+            async for each in in_slices(visible_mirrors(state))
+            if (mirror := state.mirrors.get(each.name)) and mirror.transfer_id == each.transfer_id
+        ]
         return pb.MirrorList(mirrors=found)
 
     @rpc(to(*PROVISIONERS, when=safe_remotes), MIRROR_AND_VOLUMES)

@@ -6,10 +6,10 @@ The snapshots and backups themselves are the work of the schedules. Thread: the 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
 
 from curve_py import clock
 from metaserver.domain.key_scope import is_revoked
+from metaserver.domain.state import MetaState
 from metaserver.features.policies.commands.coverage import CoverVolumes, covered
 from metaserver.features.policies.commands.policies import AdvancePolicy
 from metaserver.features.policies.records import Policy
@@ -28,14 +28,9 @@ class PolicyKeeper:
     def __init__(self, replicator: Replicator) -> None:
         self._replicator = replicator
         self._lock = asyncio.Lock()
-        self._version = -1  # of the state when the last complete pass began
-        self._settings: object = None
-        # By volume, the records that were up to date under those settings.
-        self._checked: Mapping[int, object] = {}
+        self._revisions: list[int] | None = None  # of the policies, if the last pass was complete
 
     async def run(self) -> None:
-        self._version = -1
-
         async def one_pass() -> Pace:
             await self.cover()
             for policy in list(self._replicator.state.policies.values()):
@@ -58,28 +53,19 @@ class PolicyKeeper:
         """Returns once the volumes of this moment are up to date. Raises CurveError."""
         async with self._lock:
             state = self._replicator.state
-            version = state.counters.version
-            if not (state.policies or state.snapshots.policy_names()):
-                self._checked = {}
-            elif version != self._version:
-                ids = await self._outdated()
-                for start in range(0, len(ids), _VOLUMES_AT_ONCE):
-                    batch = tuple(ids[start : start + _VOLUMES_AT_ONCE])
+            revisions = [each.revision for each in state.policies.values()]
+            ids, state.unmatched = state.unmatched, set()
+            if revisions != self._revisions:
+                ids.update(state.plain_ids, state.trash)
+            self._revisions = None
+            if state.policies or state.snapshots.policy_names():
+                outdated = [i async for i in in_slices(sorted(ids)) if _is_outdated(state, i)]
+                for start in range(0, len(outdated), _VOLUMES_AT_ONCE):
+                    batch = tuple(outdated[start : start + _VOLUMES_AT_ONCE])
                     await self._replicator.submit(CoverVolumes(clock.now_ms(), batch))
-                self._version = version
+            self._revisions = revisions
 
-    async def _outdated(self) -> list[int]:
-        state, ids, checked = self._replicator.state, [], {}
-        settings = [each.revision for each in state.policies.values()]
-        before = self._checked if settings == self._settings else {}
-        plain = state.volumes_after(0, state.plain_volume_count)
-        async for volume_id in in_slices([*(each.volume_id for each in plain), *state.trash]):
-            if (volume := state.volumes.get(volume_id)) is None:
-                continue
-            records = volume, state.shares.get(volume_id)
-            if before.get(volume_id) == records or covered(state, volume, 0) is volume:
-                checked[volume_id] = records
-            else:
-                ids.append(volume_id)
-        self._settings, self._checked = settings, checked
-        return ids
+
+def _is_outdated(state: MetaState, volume_id: int) -> bool:
+    volume = state.volumes.get(volume_id)
+    return volume is not None and not volume.hidden and covered(state, volume, 0) is not volume

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import heapq
 from collections import Counter
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from curve_py import clock
@@ -16,11 +16,11 @@ from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import policy_pb2 as pb
 from curve_py.records.policies import PROTECTION_STATES as STATES
 from curve_py.types import CLAIM_LABEL
-from metaserver.domain.snapshot_index import By
+from metaserver.domain.snapshot_index import By, common_ids
 from metaserver.domain.state import MetaState
 from metaserver.features.mirrors.sightings import Sightings, Verdict
 from metaserver.features.policies.commands.policies import need_policy
-from metaserver.features.policies.troubles import schedule_trouble, uncovered_trouble
+from metaserver.features.policies.troubles import find_suspects, schedule_trouble, uncovered_trouble
 from metaserver.features.transfers.workers import Workers
 from metaserver.features.volumes.records import Volume, facts_of
 from metaserver.service.acting_key import own_pool
@@ -48,9 +48,12 @@ class Protection:
         after, limit = divmod(request.after, len(STATES))[::-1], request.limit or PAGE_MAX
         counts: Counter[str] = Counter(dict.fromkeys(STATES, 0))
         later = []
-        async for volume_id in in_slices(self._admitted(request)):
-            if volume := self._state.find_volume("", volume_id):
-                verdict, reason = self._judge(volume)
+        ids, search = list(self._admitted(request)), request.search.lower()
+        suspects = set(await find_suspects(self._state, self._workers) if ids[1:] else ids)
+        async for volume_id in in_slices(ids):
+            volume = self._state.find_volume("", volume_id)
+            if volume and (not search or search in f"{volume.name}\n{_claim(volume)}".lower()):
+                verdict, reason = self._judge(volume, is_suspect=volume_id in suspects)
                 counts[verdict] += 1
                 place = STATES.index(verdict), volume_id % _ID_END
                 if place > after and request.state in ("", verdict):
@@ -64,29 +67,23 @@ class Protection:
                 answer.next = short_id * len(STATES) + rank
         return answer
 
-    def _admitted(self, request: pb.ListProtectionRequest) -> Iterator[int]:
-        state, search = self._state, request.search.lower()
+    def _admitted(self, request: pb.ListProtectionRequest) -> Sequence[int]:
+        state = self._state
         if request.pool_name and state.pool_of_name(request.pool_name) is None:
             message = f"There is no pool {request.pool_name!r:.80}."
             raise NotFoundError(message, "See: curve pool list")
-        pool = request.pool_name or own_pool()
-        selected = state.snapshots.find(By.POLICY, request.policy)
-        volumes: Iterable[Volume]
+        lists = [state.plain_ids_in(request.pool_name or own_pool())]
         if request.volume_name:
-            volumes = [state.need_plain_volume(request.volume_name, 0, "protected")]
+            lists.append([state.need_plain_volume(request.volume_name, 0, "protected").volume_id])
         elif request.policy:
             need_policy(state, request.policy)
-            volumes = map(state.volumes.__getitem__, selected)
-        else:
-            volumes = state.volumes_after(0, state.plain_volume_count)
-        for each in volumes:
-            is_found = not search or search in f"{each.name}\n{_claim(each)}".lower()
-            is_selected = not request.policy or each.volume_id in selected
-            if is_found and is_selected and pool in ("", state.pools[each.pool_id].name):
-                yield each.volume_id
+        if request.policy:
+            lists.append(state.snapshots.find(By.POLICY, request.policy))
+        return common_ids(*lists)
 
-    def _judge(self, volume: Volume) -> tuple[str, str]:
-        problem = next(self._problems(volume), "")
+    def _judge(self, volume: Volume, *, is_suspect: bool) -> tuple[str, str]:
+        problem = next(self._schedule_problems(volume), "") if is_suspect else ""
+        problem = problem or self._problem_of_copies(volume)
         if not (volume.schedules or volume.mirror):
             return "unprotected", problem
         if problem:
@@ -100,7 +97,7 @@ class Protection:
             return "protected", ""
         return "pending", ""
 
-    def _problems(self, volume: Volume) -> Iterator[str]:
+    def _schedule_problems(self, volume: Volume) -> Iterator[str]:
         state = self._state
         for policy in filter(None, map(state.policies.get, volume.uncovered)):
             if trouble := uncovered_trouble(state, policy, volume):
@@ -109,14 +106,17 @@ class Protection:
             if trouble := schedule_trouble(state, self._workers, volume, each):
                 subject = f"Policy '{each.policy}'" if each.policy else f"Schedule '{each.name}'"
                 yield f"{subject}: {trouble.reason}"
+
+    def _problem_of_copies(self, volume: Volume) -> str:
         if volume.last_backup and volume.last_backup.backup in self._damaged:
-            yield "The newest backup is damaged."
+            return "The newest backup is damaged."
         if volume.mirror:
             if (name := volume.mirror.name) not in self._verdicts:
-                self._verdicts[name] = self._sightings.verdict(state.mirrors[name])
+                self._verdicts[name] = self._sightings.verdict(self._state.mirrors[name])
             verdict = self._verdicts[name]
             if verdict.state != "ok" or verdict.problem:
-                yield f"Mirror '{name}': {verdict.problem or f'Its state is {verdict.state}.'}"
+                return f"Mirror '{name}': {verdict.problem or f'Its state is {verdict.state}.'}"
+        return ""
 
     def _has_scheduled_backup(self, volume: Volume) -> bool:
         return any(e.backed_up_at_ms for e in volume.schedules) and self._backup_at_ms(volume) > 0

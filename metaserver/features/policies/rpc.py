@@ -27,9 +27,10 @@ from metaserver.features.policies.duties import PolicyKeeper
 from metaserver.features.policies.protection import Protection
 from metaserver.features.policies.records import Policy
 from metaserver.features.policies.times import zone_name
-from metaserver.features.policies.troubles import survey
+from metaserver.features.policies.troubles import find_suspects, survey
 from metaserver.features.transfers.workers import Workers
 from metaserver.service.acting_key import own_pool
+from metaserver.service.passes import in_slices
 
 
 @dataclass
@@ -81,16 +82,20 @@ class PolicyCalls(Calls):
         names = [request.name] if request.name else sorted(state.policies)
         found = [need_policy(state, name) for name in names]
         own = (each for each in found if own_pool() in ("", each.key_pool))
-        return pb.PolicyList(policies=[await self._message(each) for each in own])
+        suspects = await find_suspects(state, self._workers)
+        listed = [await self._message(each, suspects) async for each in in_slices(own)]
+        return pb.PolicyList(policies=listed)
 
     @rpc(VIEWERS, Touches(names=("volume_name",), pool="pool_name"))
     async def ListProtection(self, request: pb.ListProtectionRequest, _: Any) -> pb.ProtectionList:
         state, damaged = await self._replicator.read_barrier(), self._backup_notes.damaged()
         return await Protection(state, self._workers, self._sightings, damaged).page(request)
 
-    async def _message(self, policy: Policy) -> pb.Policy:
+    async def _message(self, policy: Policy, suspects: list[int] | None = None) -> pb.Policy:
         state = self._state
-        volume_count, troubles = await survey(state, self._workers, policy)
+        if suspects is None:
+            suspects = await find_suspects(state, self._workers)
+        volume_count, troubles = await survey(state, self._workers, policy, suspects)
         return pb.Policy(
             name=policy.name,
             selector=asdict(policy.selector),

@@ -5,14 +5,14 @@ It sees only the volumes of the acting key. Thread: the asyncio loop.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from curve_py import clock
 from curve_py.proto import policy_pb2 as pb
 from metaserver.domain import schedules
 from metaserver.domain.key_scope import is_revoked
-from metaserver.domain.snapshot_index import By
+from metaserver.domain.snapshot_index import By, common_ids
 from metaserver.domain.state import MetaState
 from metaserver.features.policies.commands.coverage import obstacle
 from metaserver.features.policies.records import Policy
@@ -58,12 +58,33 @@ def uncovered_trouble(state: MetaState, policy: Policy, volume: Volume) -> Troub
     return Trouble("uncovered", reason) if reason else None
 
 
+async def find_suspects(state: MetaState, workers: Workers) -> list[int]:
+    """The sorted ids of all volumes for which one of the two functions above may find a trouble."""
+    ids = {
+        task.volume_id
+        async for transfer_id in in_slices(state.transfers.open, 1000)
+        if (task := state.transfers.open.get(transfer_id)) and workers.view(task)[2].error
+    }
+    index = state.snapshots
+    ids.update(index.failing, index.unverified, index.uncovered)
+    ids.update(schedules.maybe_overdue(state, clock.now_ms()))
+    for policy in state.policies.values():
+        if is_revoked(state, policy.owner):
+            ids.update(index.find(By.POLICY, policy.name))
+    for target in index.targets():
+        if target.owner and is_revoked(state, target.owner):
+            ids.update(index.find(By.TARGET, target))
+    return sorted(ids)
+
+
 async def survey(
-    state: MetaState, workers: Workers, policy: Policy
+    state: MetaState, workers: Workers, policy: Policy, suspects: Sequence[int]
 ) -> tuple[int, list[pb.PolicyTrouble]]:
     """Returns the number of covered volumes, and at most one trouble of each kind."""
     found: dict[str, pb.PolicyTrouble] = {}
-    count = 0
+    pool_ids = (each.pool_id for each in state.pools.values() if own_pool() in ("", each.name))
+    count = sum(len(state.snapshots.find(By.COVERED, (policy.name, i))) for i in pool_ids)
+    selected = state.snapshots.find(By.POLICY, policy.name)
 
     def entry(trouble: Trouble) -> pb.PolicyTrouble:
         if trouble.kind not in found:
@@ -72,13 +93,12 @@ async def survey(
             )
         return found[trouble.kind]
 
-    async for volume_id in in_slices(sorted(state.snapshots.find(By.POLICY, policy.name))):
+    async for volume_id in in_slices(common_ids(selected, suspects)):
         volume = state.find_volume("", volume_id)
         if volume is None or not is_visible(state, volume_id):
             continue
         trouble = None
         if schedule := volume.schedule(policy.schedule_name):
-            count += 1
             if not volume.is_standby:
                 trouble = schedule_trouble(state, workers, volume, schedule)
         else:
@@ -109,5 +129,7 @@ def _own_troubles(state: MetaState, policy: Policy, *, is_empty: bool) -> Iterat
 
 
 async def all_troubles(state: MetaState, workers: Workers) -> list[pb.PolicyTrouble]:
-    surveys = [await survey(state, workers, each) for each in list(state.policies.values())]
+    suspects = await find_suspects(state, workers) if state.policies else ()
+    policies = in_slices(state.policies.values())
+    surveys = [await survey(state, workers, each, suspects) async for each in policies]
     return [trouble for _, troubles in surveys for trouble in troubles]

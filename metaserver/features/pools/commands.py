@@ -274,12 +274,12 @@ class DeletePool(Command[DeletedPool]):
 def delete_pool(state: MetaState, command: DeletePool) -> DeletedPool:
     """It does not wait for any copyset, so that a pool without majorities can be deleted too."""
     pool = _need_pool(state, command.name)
-    records = [volume for volume in state.volumes.values() if volume.pool_id == pool.pool_id]
-    for volume in records:
+    ids = state.snapshots.of_pool(pool.pool_id)
+    for volume in state.in_table_order(ids):
         if obstacle := _obstacle(state, volume):
             what, remedy = obstacle
             raise RefusedError(Reason.CONFLICT, f"Pool '{pool.name}' still has {what}.", remedy)
-    for volume in records:
+    for volume in list(state.in_table_order(ids)):
         if load := state.transfers.loads.get(volume.volume_id):
             transfers.end(state, load, TransferState.CANCELLED, command.at_ms)
     state.drop_pool(pool)

@@ -16,6 +16,7 @@ from metaserver.domain.key_scope import forbid
 from metaserver.domain.limits import QUOTA_BYTES_MAX, check_pool_settings
 from metaserver.domain.placement import Sharing, count_domains, find_sharing
 from metaserver.domain.results import RefusedError
+from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME
 from metaserver.features.access.records import KeyRecord
@@ -186,7 +187,6 @@ def pool_message(state: MetaState, pool: Pool) -> pb.Pool:
         zones = find_sharing(state.copysets_of(pool), chunkservers, FailureDomain.ZONE)
     disks = state.disks_for(pool)
     others = neighbours(state, pool.settings, pool.pool_id)
-    trash = [v for i in state.trash if (v := state.volumes[i]).pool_id == pool.pool_id]
     counts = {len(copyset.replicas) for copyset in state.copysets_of(pool)}
     provisionable = quotas.provisionable_bytes(state, pool)
     return pb.Pool(
@@ -212,8 +212,8 @@ def pool_message(state: MetaState, pool: Pool) -> pb.Pool:
         provisioned_bytes=min(state.provisioned_bytes[pool.pool_id], QUOTA_BYTES_MAX),
         capacity_bytes=quotas.capacity_bytes(state, pool),
         provisionable_bytes=provisionable and min(provisionable, QUOTA_BYTES_MAX),
-        trash_count=len(trash),
-        trash_bytes=min(sum(volume.size_bytes for volume in trash), QUOTA_BYTES_MAX),
+        trash_count=len(state.snapshots.find(By.POOL_TRASH, pool.pool_id)),
+        trash_bytes=min(state.trash_bytes[pool.pool_id], QUOTA_BYTES_MAX),
         replicas_fewest=min(counts),
         replicas_most=max(counts),
         replicas_misplaced=sum(

@@ -7,6 +7,7 @@ are those of earlier releases, so they work in any cluster. Thread: the asyncio 
 from __future__ import annotations
 
 import asyncio
+import heapq
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any
 
@@ -14,6 +15,7 @@ from curve_py.proto import meta_pb2 as pb
 from metaserver.domain.command import Command
 from metaserver.domain.reach import reached_indexes
 from metaserver.domain.results import Refusal
+from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.features.attachments.commands.attaching import DetachVolume
 from metaserver.features.attachments.commands.publications import UnpublishVolume
@@ -35,31 +37,35 @@ async def volumes_in(
     for copyset_id in copyset_ids:
         indexes.setdefault(copyset_id >> 32, set()).add(copyset_id & 0xFFFFFFFF)
     pools = dict(state.pools)
-    candidates = [
-        each
-        for each in (state.volumes.values() if indexes else ())
-        if each.pool_id in indexes
-        and (not in_use or each.attachments or each.volume_id in state.exports)
-    ]
+    if in_use and indexes:
+        ids = sorted({*state.snapshots.under(By.ATTACHED_TO), *state.exports})
+    else:
+        ids = [i for pool_id in indexes for i in state.snapshots.of_pool(pool_id)]
     return [
         each
-        async for each in in_slices(candidates)
-        if not indexes[each.pool_id].isdisjoint(reached_indexes(pools[each.pool_id], each))
+        async for volume_id in in_slices(ids)
+        if (each := state.volumes.get(volume_id))
+        and each.pool_id in indexes
+        and not indexes[each.pool_id].isdisjoint(reached_indexes(pools[each.pool_id], each))
     ]
 
 
 async def loss_message(state: MetaState, copyset_ids: Collection[int]) -> pb.Loss:
     reaching = await volumes_in(state, copyset_ids)
+    return await asyncio.to_thread(_named_loss, reaching, set(state.shares), len(copyset_ids))
+
+
+def _named_loss(reaching: Sequence[Volume], share_ids: set[int], copyset_count: int) -> pb.Loss:
     volumes = sorted(each.name for each in reaching if each.is_plain)
-    snapshots = sorted(each.name for each in reaching if each.is_listed_snapshot)
+    snapshots = [each.name for each in reaching if each.is_listed_snapshot]
     return pb.Loss(
-        copyset_count=len(copyset_ids),
+        copyset_count=copyset_count,
         volumes=volumes[:NAMES_MAX],
         volume_count=len(volumes),
-        snapshots=snapshots[:NAMES_MAX],
+        snapshots=heapq.nsmallest(NAMES_MAX, snapshots),
         snapshot_count=len(snapshots),
         trashed=sorted(each.name for each in reaching if each.trashed)[:NAMES_MAX],
-        shares=sorted(each.name for each in reaching if each.volume_id in state.shares)[:NAMES_MAX],
+        shares=sorted(each.name for each in reaching if each.volume_id in share_ids)[:NAMES_MAX],
     )
 
 

@@ -22,6 +22,7 @@ from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.features.clones.commands.clones import branch_items
 from metaserver.features.snapshots.commands.snapshots import MarkSnapshotDamaged
 from metaserver.features.snapshots.layer_orders import by_copyset
+from metaserver.service.passes import in_slices
 from metaserver.service.replicator import Replicator
 
 _log = logging.getLogger(__name__)
@@ -43,7 +44,7 @@ class LostLayers:
         if not copyset_ids or not state.agreement.enabled & LAYERS.bit:
             return set(copyset_ids)
         # Read before the copysets are asked, so that a newer snapshot cannot count as lost.
-        branches, cuts = self._expected(copyset_ids)
+        branches, cuts = await self._expected(copyset_ids)
         store = state.chunkservers[leader]
 
         async def repair_one(copyset_id: int) -> bool:
@@ -58,7 +59,7 @@ class LostLayers:
         repaired = await asyncio.gather(*map(repair_one, copyset_ids))
         return {i for i, is_repaired in zip(copyset_ids, repaired, strict=True) if is_repaired}
 
-    def _expected(
+    async def _expected(
         self, copyset_ids: Collection[int]
     ) -> tuple[dict[int, list[LayerItem]], dict[int, list[LayerItem]]]:
         """The branches and the cuts, by copyset."""
@@ -66,8 +67,9 @@ class LostLayers:
         pool_ids = {copyset_id >> 32 for copyset_id in wanted}
         branches: list[LayerItem] = []
         cuts: list[LayerItem] = []
-        for volume in state.volumes.values():
-            if volume.pool_id not in pool_ids:
+        async for volume_id in in_slices(state.volumes):
+            volume = state.volumes.get(volume_id)
+            if volume is None or volume.pool_id not in pool_ids:
                 continue
             branch = volume.branch
             if branch and (not branch.loads or branch.snapshot_id in state.transfers.loads):

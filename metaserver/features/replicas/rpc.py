@@ -15,9 +15,8 @@ from metaserver.features.chunkservers.convert import STATES
 from metaserver.features.pools.records import Copyset
 from metaserver.features.replicas.convert import tasks_message
 from metaserver.features.replicas.journal import Journal
-from metaserver.features.transfers.convert import transfer_messages
+from metaserver.features.transfers.convert import transfer_page
 from metaserver.features.transfers.workers import Workers
-from metaserver.service.acting_key import is_task_visible, narrow
 from metaserver.service.health import Health
 from metaserver.service.passes import in_slices
 
@@ -50,8 +49,8 @@ class ReplicaCalls(Calls):
     async def ListTasks(self, request: pb.ListTasksRequest, _: Any) -> pb.ListTasksResponse:
         state = await self._replicator.read_barrier()
         answer = tasks_message(state, self._journal)
-        answer.transfers.extend(transfer_messages(state, self._workers))
-        narrow(answer.transfers, lambda each: is_task_visible(state, each.id))
+        found, answer.next_after_id = await transfer_page(state, self._workers, request.page)
+        answer.transfers.extend(found)
         return answer
 
 

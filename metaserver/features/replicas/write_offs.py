@@ -23,7 +23,7 @@ from metaserver.features.replicas.lost_layers import LostLayers
 from metaserver.features.volumes.records import Volume
 from metaserver.service.health import Health
 from metaserver.service.losses import Evidence
-from metaserver.service.passes import Pace, for_each, repeat
+from metaserver.service.passes import Pace, for_each, in_slices, repeat
 from metaserver.service.replicator import Replicator
 
 _log = logging.getLogger(__name__)
@@ -139,7 +139,14 @@ class WriteOffs:
         now = asyncio.get_running_loop().time
         deadline = now() + _TELL_SECONDS  # then clients are held off again
         copyset_ids = await self._with_repaired_layers(leader, copyset_ids)
-        volumes = [v for v in self._state.volumes.values() if v.pool_id == pool_id and v.fence_seq]
+        told = {copyset_id: self._told[copyset_id] for copyset_id in copyset_ids}
+        # Without those of earlier passes, which alone could take up the time of this one.
+        volumes = [
+            each
+            async for each in in_slices(self._state.volumes.values(), 5000)
+            if each.pool_id == pool_id and each.fence_seq
+            if any(each.volume_id not in ids for ids in told.values())
+        ]
         try:
             for first in range(0, len(volumes), _VOLUMES_AT_ONCE):
                 if now() > deadline:
@@ -151,8 +158,9 @@ class WriteOffs:
                 self._wait(copyset_id, f"it is to get its fences, but: {error}")
             return False
         through = False
-        for copyset_id in copyset_ids:
-            if not self._told.get(copyset_id, set()).issuperset(v.volume_id for v in volumes):
+        for copyset_id, ids in told.items():
+            is_current = self._told.get(copyset_id) is ids
+            if not (is_current and all(each.volume_id in ids for each in volumes)):
                 self._wait(copyset_id, "it has not taken all fences yet")
                 continue
             await self._open(copyset_id)

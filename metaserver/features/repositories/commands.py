@@ -1,7 +1,7 @@
 """The commands that create, change and delete named repositories.
 
 Invariant: a URL and its credentials are only ever set together, so stored credentials never reach
-another address. Each command visits all schedules.
+another address.
 """
 
 from __future__ import annotations
@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
-from curve_py.types import CSI_BACKUP_LABEL
 from metaserver.domain import fates, schedules, transfers
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text, joined
@@ -107,7 +106,7 @@ def _with_key(known: NamedRepository, command: PutRepository) -> NamedRepository
 def _check_apart(state: MetaState, wanted: NamedRepository) -> None:
     """Endpoints do not count, because one server has many addresses."""
     others = {(each.url, each.pool) for each in state.repositories.values()}
-    for order in orders(state) if wanted.pool else ():
+    for order in orders(state, lambda to: _overlap(to.url, wanted.url)) if wanted.pool else ():
         if isinstance(order.record, Policy):
             pools = order.record.selector.pools or [order.record.key_pool]
             others |= {(order.remote.url, each) for each in pools}
@@ -117,8 +116,7 @@ def _check_apart(state: MetaState, wanted: NamedRepository) -> None:
             volume = state.volumes.get(order.volume_id)
             others.add((order.remote.url, state.pools[volume.pool_id].name if volume else ""))
     for url, pool in sorted(others):
-        outer, inner = sorted(e.partition("?")[0].rstrip("/") + "/" for e in (url, wanted.url))
-        if pool != wanted.pool and inner.startswith(outer):
+        if pool != wanted.pool and _overlap(url, wanted.url):
             raise RefusedError(
                 Reason.CONFLICT,
                 f"{wanted.url} overlaps {url}, so the keys of pool '{wanted.pool or pool}' could "
@@ -127,16 +125,21 @@ def _check_apart(state: MetaState, wanted: NamedRepository) -> None:
             )
 
 
+def _overlap(*urls: str) -> bool:
+    outer, inner = sorted(each.partition("?")[0].rstrip("/") + "/" for each in urls)
+    return inner.startswith(outer)
+
+
 def _forget_backups(state: MetaState, name: str, at_ms: int) -> None:
     """The new address may lack a schedule's last backup, which therefore no longer counts."""
-    for order in list(orders(state)):
-        if order.remote.repository == name and isinstance(order.record, Schedule):
+    for order in list(orders(state, lambda to: to.repository == name)):
+        if isinstance(order.record, Schedule):
             schedule = replace(order.record, backups_since_ms=at_ms, backed_up_at_ms=0)
             if order.volume_id:
                 schedules.store(state, state.volumes[order.volume_id], schedule)
             else:
                 state.metadata_schedule = schedule
-        elif order.remote.repository == name and isinstance(policy := order.record, Policy):
+        elif isinstance(policy := order.record, Policy):
             for volume_id in sorted(state.snapshots.find(By.POLICY, policy.name)):
                 if given := state.volumes[volume_id].schedule(policy.schedule_name):
                     anew = replace(given, backups_since_ms=at_ms, backed_up_at_ms=0)
@@ -174,17 +177,23 @@ def check_unused(state: MetaState, name: str) -> None:
 
 def users(state: MetaState, name: str) -> Iterator[str]:
     """Describes everything that would stop working without the name."""
-    for order in orders(state):
-        if order.remote.repository == name and isinstance(order.record, Schedule):
+    yield from _senders(state, name)
+    for snapshot_id in state.snapshots.find(By.CSI_BACKUP, name):
+        yield f"the VolumeSnapshot of '{state.volumes[snapshot_id].name}'"
+
+
+def user_count(state: MetaState, name: str) -> int:
+    return sum(1 for _ in _senders(state, name)) + len(state.snapshots.find(By.CSI_BACKUP, name))
+
+
+def _senders(state: MetaState, name: str) -> Iterator[str]:
+    for order in orders(state, lambda to: to.repository == name):
+        if isinstance(order.record, Schedule):
             where = " in the trash" * (order.volume_id in state.trash)
             of_volume = f"schedule '{order.record.name}' of volume '{order.volume_name}'{where}"
             yield of_volume if order.volume_id else "the schedule of the metadata"
-        elif order.remote.repository == name and isinstance(order.record, Policy):
+        elif isinstance(order.record, Policy):
             yield f"policy '{order.record.name}'"
     for task in state.transfers.open.values():
         if task.remote.repository == name:
             yield f"mirror '{task.name}'" if task.kind is TransferKind.MIRROR else task.holder
-    label = CSI_BACKUP_LABEL, name
-    for each in state.volumes.values():
-        if label in each.labels and each.is_listed_snapshot:
-            yield f"the VolumeSnapshot of '{each.name}'"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from dataclasses import dataclass, field, replace
+from itertools import islice
 from typing import Any
 
 from curve_py import clock
@@ -48,9 +49,8 @@ class RepositoryCalls(Calls):
     async def GetRepository(self, request: pb.RepositoryRequest, _: Any) -> pb.NamedRepository:
         message = _message(await self._named(request.name))
         if request.with_users and not own_pool():
-            users = list(commands.users(self._state, request.name))
-            message.user_count = len(users)
-            message.users.extend(users[:_USERS_MAX])
+            message.user_count = commands.user_count(self._state, request.name)
+            message.users.extend(islice(commands.users(self._state, request.name), _USERS_MAX))
             for task in self._state.transfers.open.values():
                 if task.remote.repository == request.name and task.content:
                     message.needed_backups.append(task.content.version)

@@ -232,7 +232,7 @@ class Shares:
         await self._replicator.read_barrier()
 
         def assigned() -> list[Share]:
-            return [s for s in self._replicator.state.shares.values() if s.server == node_id]
+            return self._replicator.state.shares_served_by(node_id)
 
         reports = {report.volume_id: report for report in request.reports}
         for share in assigned():

@@ -41,6 +41,7 @@ from metaserver.features.shares.duties import Shares
 from metaserver.features.shares.records import Share, ShareDirectory
 from metaserver.features.volumes.rpc import create_volume_command
 from metaserver.service.acting_key import is_visible, narrow
+from metaserver.service.passes import in_slices
 
 _PAGE_BYTES = 1024**2  # a page of ListShares ends with the share that takes it above this size
 _DirectoryChange = CreateShareDirectory | ResizeShareDirectory
@@ -111,7 +112,10 @@ class ShareCalls(Calls):
         state, heartbeats = await self._replicator.read_barrier(), self._shares.heartbeats
         answer = pb.ListSharesResponse(servers=server_messages(state, heartbeats))
         size_bytes = 0
-        for volume_id in sorted(i for i in state.shares if i > request.after_volume_id):
+        ids = sorted(i for i in state.shares if i > request.after_volume_id)
+        async for volume_id in in_slices(ids):
+            if volume_id not in state.shares:
+                continue
             if size_bytes > _PAGE_BYTES:
                 answer.next_after_volume_id = answer.shares[-1].volume_id
                 break

@@ -50,6 +50,15 @@ class Schedule:
     def policy(self) -> str:
         return self.name.removeprefix(POLICY_MARK) if self.name.startswith(POLICY_MARK) else ""
 
+    @property
+    def unsaved_since_ms(self) -> int:
+        return max(self.backed_up_at_ms, self.backups_since_ms)
+
+    @property
+    def overdue_after_ms(self) -> int:
+        """Unless a policy has given it."""
+        return self.unsaved_since_ms + 2000 * self.every_seconds
+
 
 @dataclass(frozen=True, slots=True)
 class Layer:

@@ -22,7 +22,7 @@ from metaserver.api.conditions import safe_remotes
 from metaserver.api.convert import check_reference, request_id_of, seconds_left
 from metaserver.api.rpc import PROVISIONERS, VIEWERS, Calls, rpc, to
 from metaserver.domain.cluster import has_layers
-from metaserver.domain.snapshot_index import By
+from metaserver.domain.snapshot_index import By, common_ids
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import SNAPSHOT, VOLUME, Touches
 from metaserver.features.snapshots.commands.schedules import UpdateSchedules, completed
@@ -37,7 +37,7 @@ from metaserver.features.snapshots.layer_orders import LayerOrders
 from metaserver.features.snapshots.records import COPY_HOLDER
 from metaserver.features.snapshots.taking import VolumeSnapshots
 from metaserver.features.volumes.records import Volume, facts_of
-from metaserver.service.acting_key import is_visible, own_pool
+from metaserver.service.acting_key import own_pool
 from metaserver.service.passes import in_slices
 from metaserver.service.replicator import Replicator
 
@@ -87,8 +87,6 @@ class SnapshotCalls(Calls):
     ) -> pb.SnapshotList:
         state = await self._replicator.read_barrier()
         ids = _matching_ids(state, request)
-        if own_pool():
-            ids = [each for each in ids if is_visible(state, each)]
         first = bisect_right(ids, request.after_id)
         end = first + min(request.limit or _LIST_MAX, _LIST_MAX)
         page, more = [state.volumes[i] for i in ids[first:end]], end < len(ids)
@@ -155,7 +153,7 @@ def _check_reference(name: str, snapshot_id: int) -> None:
         raise InvalidError("The request names no snapshot.")
 
 
-def _matching_ids(state: MetaState, request: pb.ListSnapshotsRequest) -> list[int]:
+def _matching_ids(state: MetaState, request: pb.ListSnapshotsRequest) -> Sequence[int]:
     """Sorted."""
     filters: dict[By, int | str] = {
         By.VOLUME_NAME: request.volume_name,
@@ -164,9 +162,11 @@ def _matching_ids(state: MetaState, request: pb.ListSnapshotsRequest) -> list[in
         By.GROUP: request.group,
     }
     found = [state.snapshots.find(by, key) for by, key in filters.items() if key]
-    if not found:
-        return state.snapshots.listed_ids
-    return sorted(i for i in min(found, key=len) if all(i in ids for ids in found))
+    if request.only_attached:
+        found.append(sorted(state.snapshots.attached))
+    if pool := own_pool():
+        found.append(state.ids_in_pool(By.POOL_SNAPSHOT, pool))
+    return common_ids(*found) if found else state.snapshots.listed_ids
 
 
 def snapshot_message(state: MetaState, snapshot: Volume, freed_bytes: int | None) -> pb.Snapshot:
@@ -185,7 +185,7 @@ def snapshot_message(state: MetaState, snapshot: Volume, freed_bytes: int | None
         group=facts.group,
         schedule=facts.schedule,
         of_share=facts.share is not None,
-        clone_count=state.snapshots.clone_counts[snapshot.volume_id],
+        clone_count=len(state.snapshots.find(By.SOURCE, snapshot.volume_id)),
         attachment_count=sum(each.holder != COPY_HOLDER for each in snapshot.attachments),
         damaged=facts.damaged,
         nonce=facts.nonce,

@@ -48,6 +48,7 @@ class ActivityMeter:
         self._reading = asyncio.Lock()
         self._calls = asyncio.Semaphore(_CALLS_AT_ONCE)
         self._last = pb.Activity()  # with all busy volumes, and without their names
+        self._ranks: dict[int, int] = {}  # the position of each volume in it
         self._fresh_until = 0.0
 
     async def get(self, volume_ids: Collection[int], limit: int) -> pb.Activity:
@@ -56,11 +57,11 @@ class ActivityMeter:
             if clock.monotonic() >= self._fresh_until:
                 await self._read()
         last, state = self._last, self._replicator.state
+        ranks = sorted(self._ranks[i] for i in volume_ids if i in self._ranks)
         named = (
             pb.VolumeActivity(volume_id=each.volume_id, name=volume.name, rates=each.rates)
-            for each in last.volumes
-            if (not volume_ids or each.volume_id in volume_ids)
-            and (volume := state.find_volume("", each.volume_id))
+            for each in ((last.volumes[rank] for rank in ranks) if volume_ids else last.volumes)
+            if (volume := state.find_volume("", each.volume_id))
             and not volume.hidden
             and is_visible(state, each.volume_id)
         )
@@ -73,6 +74,7 @@ class ActivityMeter:
             await asyncio.sleep(_FIRST_SECONDS)  # they have only now begun to count
             counters = await self._take_all()
         self._last = await asyncio.to_thread(summarize, counters)
+        self._ranks = {each.volume_id: rank for rank, each in enumerate(self._last.volumes)}
         pause = max(_INTERVAL_SECONDS, _SECONDS_PER_STORE * len(counters))
         self._fresh_until = clock.monotonic() + min(pause, _INTERVAL_SECONDS_MAX)
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict
 
 from prometheus_client.metrics_core import Metric
@@ -23,6 +23,7 @@ from curve_py.service.metric_spec import MetricSpec, declare
 from curve_py.volume_map import split_address
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.placement import find_sharing
+from metaserver.domain.state import MetaState
 from metaserver.domain.tables import Tables
 from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
 from metaserver.features.pools.records import FailureDomain, Pool
@@ -30,7 +31,6 @@ from metaserver.features.replicas.duties import shortest_rest
 from metaserver.features.replicas.journal import Journal, Progress
 from metaserver.features.status.copyset_condition import count_by_pool, count_planned
 from metaserver.features.status.pool_space import space_by_pool
-from metaserver.features.volumes.records import Volume
 from metaserver.service.health import OWN_SILENCE_SECONDS, Health, Heard
 from metaserver.service.replicator import Replicator
 
@@ -149,7 +149,7 @@ class ClusterMetrics(Collector):
             tables, heard = Tables.of(state), self._health.heard()
             if not _has_listened_enough(tables, heard):
                 return
-            volumes, progress = list(state.volumes.values()), self._journal.progress()
+            volumes, progress = volumes_by_pool(state), self._journal.progress()
             metrics = await asyncio.to_thread(list, measure(tables, heard, volumes, progress))
             waits = (each.stall.waited_ms for _, each in self._health.stalls.current())
             metrics.append(_STALL.single(max(waits, default=0) / 1000))
@@ -175,10 +175,15 @@ def _has_listened_enough(tables: Tables, heard: Heard) -> bool:
     )
 
 
+def volumes_by_pool(state: MetaState) -> dict[int, tuple[int, int]]:
+    """Their number and their bytes."""
+    return {i: (state.volume_count(i), state.provisioned_bytes[i]) for i in state.pools}
+
+
 def measure(
-    tables: Tables, heard: Heard, volumes: Sequence[Volume], progress: Progress
+    tables: Tables, heard: Heard, volumes: Mapping[int, tuple[int, int]], progress: Progress
 ) -> Iterator[Metric]:
-    """The metrics but that of stalls. Pure; it looks at each copyset and volume."""
+    """The metrics but that of stalls. Pure; it looks at each copyset."""
     servers = [server for server in tables.chunkservers.values() if not server.is_removed]
     resting = [server for server in servers if server.maintenance_until_ms]
     for spec, counted in ((_CHUNKSERVERS, servers), (_RESTING, resting)):
@@ -225,14 +230,10 @@ def _hosts(servers: Iterable[Chunkserver]) -> set[str]:
 
 
 def _pool_values(
-    tables: Tables, heard: Heard, volumes: Sequence[Volume]
+    tables: Tables, heard: Heard, volumes: Mapping[int, tuple[int, int]]
 ) -> Iterator[tuple[str, dict[str, float]]]:
     """The name of each pool, and its values by the keys of _POOL."""
-    volumes = [volume for volume in volumes if volume.is_plain]
-    volume_counts = Counter(volume.pool_id for volume in volumes)
-    volume_bytes: Counter[int] = Counter()
-    for volume in volumes:
-        volume_bytes[volume.pool_id] += volume.size_bytes
+    volume_bytes = {pool_id: size_bytes for pool_id, (_, size_bytes) in volumes.items()}
     conditions = count_by_pool(tables, heard)
     planned = count_planned(tables, heard)
     spaces = space_by_pool(tables, heard, volume_bytes)
@@ -247,7 +248,7 @@ def _pool_values(
             "copysets_without_leader": counts.without_leader,
             "copysets_sharing_server": _sharing(tables, pool, FailureDomain.SERVER),
             "copysets_sharing_zone": is_by_zone and _sharing(tables, pool, FailureDomain.ZONE),
-            "volumes": volume_counts[pool_id],
+            "volumes": volumes[pool_id][0],
             "volume_bytes": volume_bytes[pool_id],
         }
         yield pool.name, values

@@ -30,8 +30,10 @@ from metaserver.features.status.pool_space import refuses_writes
 from metaserver.features.transfers.workers import Workers
 from metaserver.features.volumes.records import Volume
 from metaserver.service.acting_key import acting_key, is_visible
+from metaserver.service.passes import in_slices
 
 _SEE = "See: curve health"
+_SOUND = CopysetCounts()
 
 
 @dataclass
@@ -65,22 +67,22 @@ class ConditionCalls(Calls):
         stalled = {volume_id for volume_id, _ in self._meta.health.stalls.current()}
         known = state.chunkservers.keys() - unheard if request.without_space else set(space)
         answer = pb.VolumeConditions()
-        for volume_id in (each.volume_id for each in volumes):
-            await asyncio.sleep(0)
+        whole_pools = {pool_id for pool_id, stores in stores_of.items() if stores <= known}
+        async for volume_id in in_slices(each.volume_id for each in volumes):
             if (volume := (state := self._state).volumes.get(volume_id)) is None:
                 continue
-            is_whole = stores_of[volume.pool_id] <= known
+            is_whole = volume.pool_id in whole_pools
             is_sound = is_whole and volume.pool_id not in troubled_pools
             reach = [] if is_sound else reached_copysets(state, volume)
-            counts = sum(
-                (degraded.get(c.copyset_id, CopysetCounts()) for c in reach), CopysetCounts()
-            )
+            counts = sum((degraded.get(c.copyset_id, _SOUND) for c in reach), _SOUND)
             is_full = bool(full) and any(refuses_writes(each, full) for each in reach)
             health, problem = self._health(
                 volume, counts, is_stalled=volume_id in stalled, is_full=is_full
             )
             if unheard and any(unheard.intersection(each.replicas) for each in reach):
                 health, problem = "unknown", "A new leader has not heard all its chunkservers yet."
+            if request.without_healthy and health == "healthy":
+                continue
             condition = answer.volumes.add(volume_id=volume_id, health=health, problem=problem)
             if request.without_space:
                 continue

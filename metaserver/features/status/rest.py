@@ -19,7 +19,6 @@ from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.shapes import PAGE_DEFAULT, Limit, extended
 from metaserver.features.chunkservers.rest import Chunkserver
-from metaserver.service.passes import in_slices
 
 router = APIRouter(tags=["cluster"])
 
@@ -46,9 +45,8 @@ async def get_status(cluster: Cluster) -> Status:
     """The servers, capacity, copysets and recovery."""
     message = await cluster.leader_status()
     status, state = cluster_status(message), await cluster.state_as_of(message)
-    provisioned_bytes = 0
-    async for volume in in_slices(state.volumes_after(0, state.plain_volume_count)):
-        provisioned_bytes += volume.size_bytes * state.pools[volume.pool_id].replica_count
+    pools = state.pools.values()
+    provisioned_bytes = sum(state.provisioned_bytes[p.pool_id] * p.replica_count for p in pools)
     servers = tuple(extended(Chunkserver, each) for each in status.chunkservers)
     return extended(Status, status, chunkservers=servers, provisioned_bytes=provisioned_bytes)
 

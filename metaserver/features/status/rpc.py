@@ -282,7 +282,7 @@ def _transfer_summary(
     troubled = (t for t in unpaused if workers.view(t)[0] in ("failed", "waiting"))
     own = (t for t in troubled if is_task_visible(state, t.transfer_id))
     shown = _of_each_kind(own, lambda t: (t.kind, workers.view(t)[0]))
-    late = (e for e in overdue(state, clock.now_ms()) if not e[1].policy and _is_own(state, e[0]))
+    late = (e for e in overdue(state, clock.now_ms(), with_policies=False) if _is_own(state, e[0]))
     return transfer_pb2.TransferSummary(
         troubled=[transfer_message(workers, each) for each in shown],
         orphaned=orders_message(state, orphaned, _TROUBLES_MAX),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hmac
-from collections.abc import Iterable
+from bisect import bisect_right
 from dataclasses import asdict
 from itertools import islice
 
@@ -13,10 +13,12 @@ from metaserver.adapters.sealing import unseal
 from metaserver.api.convert import target_message
 from metaserver.domain import repositories
 from metaserver.domain.state import MetaState
-from metaserver.features.transfers.records import Progress, Transfer, TransferKind
+from metaserver.features.transfers.records import ENDED_MAX, Progress, Transfer, TransferKind
 from metaserver.features.transfers.workers import Report, Workers
+from metaserver.service.acting_key import is_task_visible
+from metaserver.service.passes import in_slices
 
-LISTED_MAX = 1000  # open transfers in one list, the oldest first
+LISTED_MAX = 1000  # transfers in one page
 _TEXT_CHARACTERS_MAX = 1000
 _UNSHOWN = ("loaded_bytes", "backup", "verdict")
 
@@ -51,13 +53,31 @@ def transfer_message(workers: Workers, transfer: Transfer) -> pb.Transfer:
     )
 
 
-def transfer_messages(state: MetaState, workers: Workers, volume_id: int = 0) -> list[pb.Transfer]:
+async def transfer_page(
+    state: MetaState, workers: Workers, page: pb.TransferPage, volume_id: int = 0
+) -> tuple[list[pb.Transfer], int]:
+    """The transfers that the acting key may see, and `after_id` of the next page, or 0."""
     table = state.transfers
-    unfinished: Iterable[Transfer] = table.of(volume_id) if volume_id else table.open.values()
-    unfinished = (each for each in unfinished if each.kind is not TransferKind.MIRROR)
-    ended = (t for t in table.ended.values() if volume_id in (0, t.volume_id, t.snapshot_id))
-    listed = sorted([*islice(unfinished, LISTED_MAX), *ended], key=lambda t: t.transfer_id)
-    return [transfer_message(workers, transfer) for transfer in listed]
+    if volume_id:
+        ended = (t for t in table.ended.values() if volume_id in (t.volume_id, t.snapshot_id))
+        ids = sorted(each.transfer_id for each in (*table.of(volume_id), *ended))
+    elif page.volume_name:
+        ids = [each.transfer_id for each in state.transfers_named(page.volume_name)]
+    else:
+        ids = sorted([*table.open, *table.ended])
+    later = (
+        each.transfer_id
+        for each in map(table.get, ids[bisect_right(ids, page.after_id) :])
+        if each and each.kind is not TransferKind.MIRROR
+        if is_task_visible(state, each.transfer_id)
+    )
+    if page.limit:
+        listed = list(islice(later, min(page.limit, LISTED_MAX)))
+    else:  # a client that does not page also gets all ended ones
+        listed = [*islice(later, LISTED_MAX + ENDED_MAX), *filter(table.ended.__contains__, later)]
+    following = listed[-1] if next(later, 0) else 0
+    found = (table.get(each) async for each in in_slices(listed))
+    return [transfer_message(workers, each) async for each in found if each], following
 
 
 def assignment_message(

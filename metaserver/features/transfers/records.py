@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, field
 from enum import StrEnum
 
@@ -154,6 +155,12 @@ class TransferTable:
     def of(self, volume_id: int) -> list[Transfer]:
         """The open transfers of a volume or a snapshot; with 0, those of the metadata."""
         return [self.open[i] for i in sorted(self._of_volume.get(volume_id, ()))]
+
+    def held_by(self, holder: str) -> list[Transfer]:
+        """The open transfer whose attachments have this name, if there is one."""
+        match = re.match(r"task ([0-9]{1,20}) ", holder)
+        found = self.open.get(int(match[1])) if match else None
+        return [found] if found and found.holder == holder else []
 
     def put(self, transfer: Transfer) -> None:
         number = transfer.transfer_id

@@ -9,7 +9,7 @@ from fastapi import APIRouter, Path
 
 from curve_py.client.replicas import operations as replica_operations
 from curve_py.client.transfers import operations as transfer_operations
-from curve_py.records.replicas import TaskList
+from curve_py.records.replicas import TaskList, task_list
 from curve_py.records.transfers import TransferInfo
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
@@ -28,11 +28,14 @@ class TaskPage(shapes.Page, TaskList):
 
 @router.get("")
 @needs("ListTasks")
-async def list_tasks(cluster: Cluster, after: After = 0, limit: Limit = PAGE_MAX) -> TaskPage:
-    """The moves of replicas, and a page of the backups and loads (`transfers`)."""
-    tasks = await cluster.run(replica_operations.tasks())
-    page, following = shapes.page_by_id(tasks.transfers, lambda each: each.task_id, after, limit)
-    return shapes.extended(TaskPage, tasks, transfers=page, next=following)
+async def list_tasks(
+    cluster: Cluster, volume: shapes.Filter = "", after: After = 0, limit: Limit = PAGE_MAX
+) -> TaskPage:
+    """The moves of replicas, and a page of the backups and loads (`transfers`) of one volume or of
+    all.
+    """
+    page = await cluster.run(replica_operations.task_page(after, limit, volume))
+    return shapes.extended(TaskPage, task_list(page), next=page.next_after_id or None)
 
 
 @router.get("/{task_id}")

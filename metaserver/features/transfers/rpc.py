@@ -28,11 +28,11 @@ from metaserver.features.transfers.convert import (
     metadata_schedule_message,
     report_of,
     transfer_message,
-    transfer_messages,
+    transfer_page,
 )
 from metaserver.features.transfers.records import Transfer, TransferChanged
 from metaserver.features.transfers.workers import Miss, Worker, Workers
-from metaserver.service.acting_key import acting_key, is_task_visible, narrow, own_pool
+from metaserver.service.acting_key import acting_key, own_pool
 from metaserver.service.metaserver import error_of
 
 _MISSES_MAX = 1024
@@ -62,12 +62,11 @@ class TransferCalls(Calls):
         state = await self._replicator.read_barrier()
         if request.transfer_id:
             return pb.TransferList(transfers=[self._transfer_message(request.transfer_id)])
-        answer = pb.TransferList(
-            transfers=transfer_messages(state, self._workers, request.volume_id),
-            metadata_schedule=None if own_pool() else metadata_schedule_message(state),
+        found, following = await transfer_page(
+            state, self._workers, request.page, request.volume_id
         )
-        narrow(answer.transfers, lambda each: is_task_visible(state, each.id))
-        return answer
+        schedule = None if own_pool() else metadata_schedule_message(state)
+        return pb.TransferList(transfers=found, metadata_schedule=schedule, next_after_id=following)
 
     @rpc(to(*PROVISIONERS, when=task_of_volume), TASK)
     async def CancelTransfer(self, request: pb.ChangeTransferRequest, _: Any) -> pb.Transfer:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import heapq
 from typing import Any
 
 from curve_py import clock
@@ -10,9 +9,10 @@ from curve_py.errors import NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from metaserver.api.convert import check_reference, request_id_of
 from metaserver.api.rpc import PROVISIONERS, VIEWERS, Calls, rpc
+from metaserver.domain.snapshot_index import By, common_ids, ids_after
 from metaserver.domain.touches import TRASHED, Touches
 from metaserver.features.trash.commands import PurgeVolume, RestoreVolume
-from metaserver.service.acting_key import narrow, own_pool
+from metaserver.service.acting_key import own_pool
 
 _PAGE_MAX = 200
 
@@ -25,8 +25,13 @@ class TrashCalls(Calls):
         if request.pool_name and pool is None:
             raise NotFoundError(f"There is no pool '{request.pool_name}'.", "See: curve pool list")
         limit, after = min(request.limit or _PAGE_MAX, _PAGE_MAX), request.after_volume_id
-        own = (i for i in state.trash if not pool or state.volumes[i].pool_id == pool.pool_id)
-        ids = heapq.nsmallest(limit + 1, (i for i in own if i > after))
+        name = own_pool() or request.pool_name
+        pools = (each for each in state.pools.values() if name in ("", each.name))
+        lists = [state.snapshots.find(By.POOL_TRASH, each.pool_id) for each in pools]
+        if request.name:
+            namesakes = state.snapshots.find(By.TRASH_NAME, request.name)
+            lists = [common_ids(each, namesakes) for each in lists]
+        ids = sorted(i for each in lists for i in ids_after(each, after, limit + 1))
         answer = pb.ListTrashResponse(next_after_volume_id=ids[limit - 1] if ids[limit:] else 0)
         for volume_id in ids[:limit]:
             volume, trashed = state.volumes[volume_id], state.trash[volume_id]
@@ -40,7 +45,6 @@ class TrashCalls(Calls):
                 is_share=trashed.share is not None,
                 labels=dict(volume.labels),
             )
-        narrow(answer.volumes, lambda each: each.pool_name == own_pool())
         return answer
 
     @rpc(PROVISIONERS, TRASHED)

@@ -17,6 +17,7 @@ from curve_py import clock
 from metaserver.domain.cluster import has_pruning
 from metaserver.domain.ports import ChunkserverGateway, CopysetOutcome, IdListing
 from metaserver.domain.reach import home_copyset_id
+from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.features.volumes.records import Deletion
@@ -26,7 +27,7 @@ from metaserver.service.passes import Pace, in_slices, repeat
 from metaserver.service.replicator import Replicator
 
 _PAUSE_SECONDS = 3.0
-_PAUSE_SECONDS_PER_VOLUME = 0.0002  # a pass reads every record of a volume or a snapshot
+_PAUSE_SECONDS_PER_VOLUME = 0.0002  # a pass reads every volume, and its orders list them
 # A late copy of a deletion can leave a tombstone of which the leader does not know.
 _ALL_AGAIN_SECONDS = 3600.0
 _LISTED_IDS_MAX = 1000  # live ids of one order, and likewise dead ones; a log entry holds 2,045
@@ -80,7 +81,7 @@ class Pruning:
                 self._due.update(state.write_offs)  # they may have lost their horizons
                 if self._due:
                     await self._prune_due(state)
-            return Pace(_PAUSE_SECONDS + _PAUSE_SECONDS_PER_VOLUME * len(state.volumes))
+            return Pace(_PAUSE_SECONDS + _PAUSE_SECONDS_PER_VOLUME * state.plain_volume_count)
 
         await repeat(one_pass)
 
@@ -88,7 +89,9 @@ class Pruning:
         due, self._due = self._due & state.copysets.keys(), set()
         last_ids = {pool_id: _last_id(state, pool_id) for pool_id in state.pools}
         live: dict[int, list[int]] = defaultdict(list)
-        async for volume in in_slices(state.volumes.values(), 2000):
+        volume_ids = state.snapshots.under(By.POOL_VOLUME, By.POOL_TRASH, By.POOL_HIDDEN)
+        records = map(state.volumes.__getitem__, state.snapshots.damaged.union(volume_ids))
+        async for volume in in_slices(records):
             if not volume.snapshot or volume.snapshot.damaged:  # other snapshots have their layers
                 live[home_copyset_id(state.pools[volume.pool_id], volume)].append(volume.volume_id)
         remaining, unfinished = iter(due), _Unfinished()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass
 from operator import itemgetter
 from typing import Literal
@@ -20,7 +20,7 @@ from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Force, Limit, PathName
 from metaserver.domain.state import MetaState
 from metaserver.features.volumes import records
-from metaserver.service.acting_key import is_visible, own_pool
+from metaserver.service.acting_key import own_pool
 from metaserver.service.passes import in_slices
 
 router = APIRouter(prefix="/volumes", tags=["volumes"])
@@ -110,15 +110,18 @@ def _matches(volume: records.Volume, wanted: str) -> bool:
     return wanted in "\n".join(texts).casefold()
 
 
-async def _with_health(
-    cluster: Cluster, volumes: Sequence[records.Volume], wanted: Health
-) -> list[records.Volume]:
-    by_id = {each.volume_id: each for each in volumes}
-    return [
-        by_id[each.volume_id]
-        for each in await cluster.run(conditions.get_conditions(list(by_id), without_space=True))
-        if each.health == wanted or (wanted == "not healthy" and each.health != "healthy")
-    ]
+async def _records(state: MetaState, ids: Sequence[int]) -> AsyncIterator[records.Volume]:
+    async for volume_id in in_slices(ids):
+        if volume := state.volumes.get(volume_id):
+            yield volume
+
+
+async def _with_health(cluster: Cluster, ids: Sequence[int], wanted: Health) -> list[int]:
+    asking = conditions.get_conditions(ids, without_space=True, without_healthy=True)
+    found = {each.volume_id: each.health for each in await cluster.run(asking)}
+    if wanted == "not healthy":
+        return [i for i, health in found.items() if health != "healthy"]
+    return [i for i in ids if found.get(i, "healthy") == wanted]
 
 
 def _rank(state: MetaState, volume: records.Volume, sort: str) -> int | str:
@@ -146,21 +149,20 @@ async def list_volumes(
     order do the later pages stay in place when a volume is deleted.
     """
     state = await cluster.current_state()
-    found = state.volumes_after(0, state.plain_volume_count)
-    if own_pool():
-        found = [each async for each in in_slices(found) if is_visible(state, each.volume_id)]
+    ids = state.plain_ids_in(own_pool())
     if wanted := search.strip().casefold():
-        found = [volume async for volume in in_slices(found) if _matches(volume, wanted)]
+        ids = [each.volume_id async for each in _records(state, ids) if _matches(each, wanted)]
     if health:
-        found = await _with_health(cluster, found, health)
+        ids = await _with_health(cluster, list(ids), health)
     if sort == "id" and not descending:
-        page, following = shapes.page_by_id(found, lambda each: each.volume_id, after, limit)
+        page, following = shapes.page_by_id(ids, int, after, limit)
     else:
-        ranked = [(_rank(state, each, sort), each) async for each in in_slices(found)]
+        ranked = [(_rank(state, each, sort), each.volume_id) async for each in _records(state, ids)]
         ranked.sort(key=itemgetter(0), reverse=descending)
         page, following = shapes.page_of([each for _, each in ranked], after, limit)
-    volumes = [volume_of(volume_info(volume_message(state, v))) async for v in in_slices(page)]
-    return VolumePage(volumes, len(found), next=following)
+    listed = _records(state, page)
+    volumes = [volume_of(volume_info(volume_message(state, each))) async for each in listed]
+    return VolumePage(volumes, len(ids), next=following)
 
 
 @router.post("", status_code=201)

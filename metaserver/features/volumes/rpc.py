@@ -21,6 +21,7 @@ from metaserver.api.rpc import MOUNTERS, PROVISIONERS, VIEWERS, Calls, rpc, to
 from metaserver.domain.key_scope import check_writer
 from metaserver.domain.ports import UnreachableError
 from metaserver.domain.reach import reached_copysets
+from metaserver.domain.snapshot_index import By, ids_after
 from metaserver.domain.touches import NEW_VOLUME, VOLUME
 from metaserver.features.volumes.commands.labelling import LabelVolume
 from metaserver.features.volumes.commands.lifecycle import (
@@ -39,7 +40,6 @@ from metaserver.service.passes import in_slices
 
 _LIST_DEFAULT = 1000
 _LIST_MAX = 10_000
-_VOLUMES_PER_SLICE = 5000  # looked at without a pause: some milliseconds
 
 
 def create_volume_command(
@@ -108,14 +108,9 @@ class VolumeCalls(Calls):
         """In order of id; with `node_id` those that it has attached."""
         state = await self._replicator.read_barrier()
         if not node_id:
-            return state.volumes_after(after_volume_id, limit)
-        found = [
-            volume
-            async for volume in in_slices(state.volumes.values(), _VOLUMES_PER_SLICE)
-            if volume.volume_id > after_volume_id
-            and any(each.node_id == node_id for each in volume.attachments)
-        ]
-        return sorted(found, key=lambda volume: volume.volume_id)[:limit]
+            return state.volumes_after(after_volume_id, limit, own_pool())
+        ids = state.snapshots.find(By.ATTACHED_TO, node_id)
+        return [state.volumes[i] for i in ids_after(ids, after_volume_id, limit)]
 
     @rpc(PROVISIONERS | to(*MOUNTERS, when=check_writer), VOLUME)
     async def ResizeVolume(self, request: pb.ResizeVolumeRequest, context: Any) -> pb.Volume:

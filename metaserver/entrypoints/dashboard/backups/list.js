@@ -34,7 +34,7 @@ const COLUMNS = [
 
 /** @param {{name?: string, repository?: Record<string, string>, children?: unknown}} props */
 export function Backups({ name = "", repository, children }) {
-  const transfers = usePoll(api.transfers).data ?? [];
+  const transfers = usePoll(() => api.transfers(name), [name]).data ?? [];
   const tasks = transfers.filter(
     (task) => task.kind === "backup" && task.name.startsWith(name && `${name}@`),
   );

@@ -83,7 +83,7 @@ def _may_attach(state: MetaState, key: KeyRecord, volume: Volume, command: Attac
     if key.role is Role.GATEWAY:  # the handler refuses a gateway that is not the active one
         export = state.exports.get(volume.volume_id)
         return export is None or reads_only or not export.read_only
-    tasks = [t for t in state.transfers.open.values() if t.is_active and t.holder == command.holder]
+    tasks = [t for t in state.transfers.held_by(command.holder) if t.is_active]
     if key.role is Role.WORKER:
         is_mirror = mirrors.is_holder(state, volume, command.holder)
         return is_mirror or any(_needs(task, volume) for task in tasks)

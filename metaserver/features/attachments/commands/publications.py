@@ -21,6 +21,7 @@ from metaserver.domain.fencing import REVOKED_MAX, conflicting, without_attachme
 from metaserver.domain.key_scope import check_writer
 from metaserver.domain.log_version import LOG_0_2, since
 from metaserver.domain.results import Reason, RefusedError
+from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING, VOLUME_ID
 from metaserver.features.attachments.records import (
@@ -150,7 +151,7 @@ def _has_most_volumes(state: MetaState, node: Node) -> bool:
     count = state.published_to(node.node_id)
     if not 0 < node.volumes_max <= count:
         return False
-    served = sum(state.volumes[i].publication(node.node_id) is not None for i in state.shares)
+    served = sum(i in state.shares for i in state.snapshots.find(By.PUBLISHED_TO, node.node_id))
     return count - served >= node.volumes_max
 
 

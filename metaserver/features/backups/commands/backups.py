@@ -110,13 +110,17 @@ def run_metadata_schedule(state: MetaState, command: RunMetadataSchedule) -> Don
     return Done(changed=True)
 
 
-def overdue(state: MetaState, now_ms: int) -> Iterator[tuple[str, Schedule]]:
+def overdue(
+    state: MetaState, now_ms: int, *, with_policies: bool = True
+) -> Iterator[tuple[str, Schedule]]:
     """The schedules that have finished no backup for two intervals, each with its volume's name.
     The name is empty for the metadata.
     """
     if (each := state.metadata_schedule) and schedules.is_overdue(state, None, each, now_ms):
         yield "", each
-    for volume in map(state.volumes.__getitem__, sorted(state.snapshots.scheduled)):
+    ids = schedules.maybe_overdue(state, now_ms, with_policies=with_policies)
+    for volume in map(state.volumes.__getitem__, sorted(ids)):
         for each in volume.schedules:
-            if schedules.is_overdue(state, volume, each, now_ms):
+            is_wanted = with_policies or not each.policy
+            if is_wanted and schedules.is_overdue(state, volume, each, now_ms):
                 yield volume.name, each

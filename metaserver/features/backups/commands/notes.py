@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from itertools import filterfalse
 
 from curve_py.service.incarnation import Incarnation
 from metaserver.domain import fates
@@ -63,7 +64,7 @@ class RenewBackupClaim(Command[Done]):
 def renew_claim(state: MetaState, command: RenewBackupClaim) -> Done:
     table = state.claim_tokens
     if (known := table.get(command.volume_id)) is None:
-        for deleted_id in table.keys() - state.volumes.keys() - {0}:
+        for deleted_id in set(filterfalse(state.volumes.__contains__, table)) - {0}:
             del table[deleted_id]
     kept = [each for each in known.tokens if each not in command.dropped] if known else []
     table[command.volume_id] = ClaimTokens(command.volume_id, (*kept, command.token)[-_TOKENS_MAX:])

@@ -2,12 +2,12 @@
 
 A backup sends data to a place that its owner has chosen. Invariant: no backup is active or begins
 while its owner is revoked (`transfers.is_paused`). Loads have no owner, because they send nothing,
-and stopping one would fail the reads of its volume. Each function visits all schedules.
+and stopping one would fail the reads of its volume.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from curve_py.access.key import Role
@@ -15,10 +15,10 @@ from curve_py.errors import ErrorKind
 from metaserver.domain import fates, policies, schedules, transfers
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import joined
-from metaserver.domain.key_scope import in_pool
+from metaserver.domain.key_scope import in_pool, is_revoked
 from metaserver.domain.log_version import LOG_0_3, since
 from metaserver.domain.results import Done, Reason, RefusedError
-from metaserver.domain.snapshot_index import By
+from metaserver.domain.snapshot_index import By, Target
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import Touches
 from metaserver.features.access.records import KeyRecord
@@ -44,19 +44,25 @@ class BackupOrder:
     since_ms: int
 
 
-def orders(state: MetaState) -> Iterator[BackupOrder]:
-    """Also those of standbys and of volumes in the trash, whose schedules come back with them."""
-    if (each := state.metadata_schedule) and each.backup:
+def orders(state: MetaState, wanted: Callable[[Remote | Target], bool]) -> Iterator[BackupOrder]:
+    """Also those of standbys and of volumes in the trash, whose schedules come back with them.
+
+    It reads only the volumes that have a wanted schedule.
+    """
+    if (each := state.metadata_schedule) and each.backup and wanted(each.backup):
         yield BackupOrder(each, each.backup, 0, "", each.backups_since_ms)
     for policy in state.policies.values():
-        yield BackupOrder(policy, policy.backup or Remote("", owner=policy.owner), 0, "", 0)
-    mirrored = (i for name in state.mirrors for i in state.snapshots.find(By.MIRROR, name))
-    for volume_id in sorted({*state.snapshots.scheduled, *state.trash, *mirrored}):
-        name = state.volumes[volume_id].name
-        for each in state.volumes[volume_id].schedules:
-            if each.backup and not each.policy:
-                yield BackupOrder(each, each.backup, volume_id, name, each.backups_since_ms)
+        if wanted(remote := policy.backup or Remote("", owner=policy.owner)):
+            yield BackupOrder(policy, remote, 0, "", 0)
+    targets = (to for to in state.snapshots.targets() if not to.policy and wanted(to))
+    for volume_id in sorted({i for to in targets for i in state.snapshots.find(By.TARGET, to)}):
+        volume = state.volumes[volume_id]
+        for each in volume.schedules:
+            if each.backup and not each.policy and wanted(each.backup):
+                yield BackupOrder(each, each.backup, volume_id, volume.name, each.backups_since_ms)
     for task in state.transfers.open.values():
+        if not wanted(task.remote):
+            continue
         if task.kind is TransferKind.MIRROR:
             yield BackupOrder(task, task.remote, 0, task.name, task.started_at_ms)
         elif task.kind is not TransferKind.LOAD:
@@ -69,17 +75,12 @@ def orphans(state: MetaState, among: Iterable[KeyRecord]) -> Iterator[tuple[Back
     """The paused orders, each with its owner's name. Then those without a recorded owner, each with
     the name of a revoked key `among` these that could have given it.
     """
-    unowned = []
-    for order in orders(state):
-        if order.remote.owner is None:
-            unowned.append(order)
-        elif transfers.is_paused(state, order.remote):
-            yield order, order.remote.owner.key
-    if not unowned:
-        return
+    for order in orders(state, lambda to: to.owner is not None and is_revoked(state, to.owner)):
+        assert order.remote.owner is not None
+        yield order, order.remote.owner.key
     revoked = (k for k in among if k.revoked_at_ms and k.role in (Role.ADMIN, Role.PROVISIONER))
     latest = {(k.role, k.pool): k for k in sorted(revoked, key=lambda k: k.revoked_at_ms)}
-    for order in unowned:
+    for order in orders(state, lambda to: to.owner is None) if latest else ():
         if suspect := next((k for k in latest.values() if _could_give(state, k, order)), None):
             yield order, suspect.name
 
@@ -94,7 +95,8 @@ def _could_give(state: MetaState, key: KeyRecord, order: BackupOrder) -> bool:
 
 def disown(state: MetaState, key: KeyRecord, heir: Owner | None, at_ms: int) -> None:
     """For a key that is being revoked. An heir gets nothing that an earlier revocation paused."""
-    owned = [each for each in orders(state) if each.remote.owner == key.as_owner]
+    owner = key.as_owner
+    owned = list(orders(state, lambda to: to.owner == owner))
     for order in owned if key.public_keys else ():
         if heir is not None:
             _hand_over(state, order, heir)
@@ -118,7 +120,8 @@ def adoptable(state: MetaState, command: AdoptBackups) -> list[BackupOrder]:
             return is_named or command.unowned
         return transfers.is_paused(state, order.remote) and (is_named or owner.key == command.key)
 
-    if selected := list(filter(is_selected, orders(state))):
+    ownerless = orders(state, lambda to: to.owner is None or is_revoked(state, to.owner))
+    if selected := list(filter(is_selected, ownerless)):
         return selected
     raise RefusedError(
         Reason.NOT_FOUND,

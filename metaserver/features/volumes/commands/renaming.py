@@ -78,9 +78,8 @@ def put_renamed(state: MetaState, volume: Volume, name: str) -> Volume:
     for volume_id, new_name in names.items():
         record = state.volumes[volume_id]
         state.put_volume(replace(record, name=new_name, version=state.next_version()))
-    if any(state.snapshots.clone_counts[volume_id] for volume_id in names):
-        for clone in [each for each in state.volumes.values() if each.source_id in names]:
-            state.put_volume(replace(clone, source_name=names[clone.source_id]))
+        for clone_id in list(state.snapshots.find(By.SOURCE, volume_id)):
+            state.put_volume(replace(state.volumes[clone_id], source_name=new_name))
     return state.volumes[volume.volume_id]
 
 

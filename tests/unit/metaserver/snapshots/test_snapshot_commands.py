@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 from metaserver.domain import schedules
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.results import Postponed, Reason, Refusal
+from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.state_file import restore
 from metaserver.features.attachments.commands.publications import (
@@ -200,9 +201,12 @@ def test_a_clone_is_attached_and_its_snapshot_deleted_only_after_the_branch(worl
     assert isinstance(world.attach("a@s", AttachMode.READ_ONLY), Attached)
     world.confirm("c")
     assert isinstance(world.attach("c"), Attached)
-    assert world.state.snapshots.clone_counts[snapshot_id] == 1
+    assert len(world.state.snapshots.find(By.SOURCE, snapshot_id)) == 1
     world.flatten("c")
-    assert (world.get("c").source_name, world.state.snapshots.clone_counts[snapshot_id]) == ("", 0)
+    assert (
+        world.get("c").source_name,
+        len(world.state.snapshots.find(By.SOURCE, snapshot_id)),
+    ) == ("", 0)
 
 
 def test_a_clone_without_a_part_of_its_snapshot_is_deleted(world):

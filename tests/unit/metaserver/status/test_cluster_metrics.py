@@ -50,7 +50,7 @@ class Reports:
 
     def values(self, *names, progress=None):
         state = self.model.state
-        volumes = list(state.volumes.values())
+        volumes = cluster_metrics.volumes_by_pool(state)
         metrics = cluster_metrics.measure(
             Tables.of(state), self.health.heard(), volumes, progress or Progress()
         )
