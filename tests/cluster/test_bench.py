@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 from harness.cluster import RunningCluster, processes_of
+from harness.paths import ROOT
 from harness.wait import eventually
 
 from curve_py.bench.suites import MEASURES, Limit, check_figure, suite_directory
@@ -333,3 +334,11 @@ def test_limits_are_measured(tmp_path: Path) -> None:
         "yield",
     ]
     assert all(each["measured"] > 0 < each["baseline"] for each in figures)
+
+
+def test_a_metaserver_is_measured_on_a_built_state() -> None:
+    tool = [sys.executable, "-B", ROOT / "tools/bench/counts/metaserver"]
+    printed = subprocess.check_output([*tool, "--volumes=20", "--idle-seconds=0.5", "--json"])
+    figures = json.loads(printed)["20"]
+    assert figures["state file, MB"] > 0.2  # the metaserver has written the 480 snapshots back
+    assert min(figures.values()) > 0
