@@ -15,6 +15,6 @@ _untrack = ctypes.PYFUNCTYPE(None, ctypes.py_object)(("PyObject_GC_UnTrack", cty
 
 
 def untrack(record: object) -> None:
-    """`record` is a frozen dataclass, or None."""
+    """`record` is a frozen dataclass, a list of ids, or None."""
     if gc.is_tracked(record):
         _untrack(record)

@@ -58,7 +58,7 @@ def decode_record(data: bytes | msgspec.Raw) -> Any:
         if name not in _classes():
             raise CodecError(f"This program does not know the record {name!r:.80}.")
         shape = SHAPES[_classes()[name]]
-        return shape.read(shape.parse(data))
+        return shape.read(shape.decoder.decode(data))
     except MALFORMED as error:
         raise CodecError(f"A {name} cannot be read: {error!s:.200}.") from None
 

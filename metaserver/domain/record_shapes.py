@@ -10,10 +10,11 @@ several times slower. Only the names of fields enter that code, and never any da
 from __future__ import annotations
 
 import dataclasses
+import sys
 import types
 from collections.abc import Callable
 from enum import Enum
-from functools import cached_property, lru_cache
+from functools import cache, cached_property, partial
 from typing import Any, NamedTuple, Union, get_args, get_origin, get_type_hints
 
 import msgspec
@@ -24,13 +25,30 @@ TAG = "is"
 # Many snapshots have equal values in these fields, so records that are read share one object.
 _SHARED = {
     "Volume": "size_bytes stripe_unit_bytes placement_id region_chunks sector_bytes copyset_count "
-    "next_epoch fence labels qos",
+    "next_epoch fence qos",
     "Snapshot": "volume_id schedule",
     "Layer": "volume_id",
+    "Attachment": "holder node_id key",
+    "Publication": "node_id",
+    "Event": "action actor address",
     "Schedule": "name backup",
 }
-_SHARED_VALUES_MAX = 1 << 16
-_shared_scalar: Convert = lru_cache(_SHARED_VALUES_MAX)(lambda value: value)
+
+
+class _Recent(dict[Any, Any]):
+    """The results of a conversion, by argument. It is faster and smaller than an `lru_cache`."""
+
+    def __init__(self, convert: Convert, count_max: int = 1024) -> None:
+        self._convert, self._count_max = convert, count_max
+
+    def __missing__(self, key: Any) -> Any:
+        if len(self) >= self._count_max:
+            self.clear()
+        return self.setdefault(key, self._convert(key))
+
+
+_shared_scalar = _Recent(lambda value: value, 80_000).__getitem__  # one id for each volume
+_shared_label = _Recent(lambda label: (*map(sys.intern, label),)).__getitem__
 
 
 class _Form(NamedTuple):
@@ -46,6 +64,7 @@ class Shapes(dict[type[Any], "Shape"]):
 
     def __init__(self, decode_any: Convert) -> None:
         self._decode_any = decode_any
+        self._untagged = cache(partial(Shape, shapes=self, tagged=False))
 
     def __missing__(self, cls: type[Any]) -> Shape:
         return self.setdefault(cls, Shape(cls, self, tagged=True))
@@ -56,6 +75,8 @@ class Shapes(dict[type[Any], "Shape"]):
 
     def form(self, hint: Any) -> _Form:
         origin, arguments = get_origin(hint), get_args(hint)
+        if hint == tuple[str, str]:  # a label
+            return _Form(tuple[str, ...], list, _shared_label)
         if origin is tuple:
             schema, write, read = self.form(arguments[0])
             return _Form(
@@ -73,8 +94,8 @@ class Shapes(dict[type[Any], "Shape"]):
         elif hint in (int, str, bool) or issubclass(hint, Enum):
             return _Form(hint)
         else:
-            shape = Shape(hint, self, tagged=False)
-        return _Form(shape.schema, lambda value: shape.write(value), lambda raw: shape.read(raw))
+            shape = self._untagged(hint)
+        return _Form(shape.schema, shape.write, shape.read)
 
 
 class Shape:
@@ -104,9 +125,9 @@ class Shape:
         )
 
     @cached_property
-    def parse(self) -> Convert:
+    def decoder(self) -> msgspec.json.Decoder[Any]:
         """From JSON to the schema. Raises msgspec.DecodeError or ValueError."""
-        return msgspec.json.Decoder(self.schema).decode
+        return msgspec.json.Decoder(self.schema)
 
     @cached_property
     def write(self) -> Callable[[Any], dict[str, Any]]:
@@ -137,7 +158,7 @@ class Shape:
         for name, form, default in self._fields:
             read = form.read
             if name in _SHARED.get(cls.__name__, "").split():
-                read = lru_cache(_SHARED_VALUES_MAX)(read) if read else _shared_scalar
+                read = _Recent(read).__getitem__ if read else _shared_scalar
             names |= {f"read_{name}": read, f"default_{name}": default}
             value = f"read_{name}(source.{name})" if read else f"source.{name}"
             if read and default is not dataclasses.MISSING:

@@ -13,6 +13,7 @@ from enum import IntEnum, auto
 from typing import Any, NamedTuple
 
 from curve_py.types import CSI_BACKUP_LABEL
+from metaserver.domain.acyclic import untrack
 from metaserver.features.mirrors.records import SNAPSHOT_MARK
 from metaserver.features.snapshots.records import Snapshot
 from metaserver.features.transfers.records import Owner
@@ -61,11 +62,16 @@ class Target(NamedTuple):
 
 
 _Keys = list[tuple[By, Hashable]]
+_Ids = int | tuple[int, ...] | list[int]
+_TUPLE_IDS_MAX = 4
+# Python 3.11 is slow to find the members of an Enum, and a load needs these for every snapshot.
+_OF_LISTED = By.POOL_SNAPSHOT, By.VOLUME_ID, By.VOLUME_NAME, By.SHORT_NAME
 
 
 class SnapshotIndex:
     def __init__(self) -> None:
         self.listed_ids: list[int] = []  # of the snapshots that users see, sorted
+        untrack(self.listed_ids)
         self.hidden: set[int] = set()  # snapshots and image copies; none that is pending
         self.damaged: set[int] = set()  # of the listed ones, like the next
         self.attached: set[int] = set()
@@ -76,14 +82,19 @@ class SnapshotIndex:
         self.unverified: set[int] = set()  # volumes with a schedule whose verification failed
         self.uncovered: set[int] = set()
         self.clone_count = 0
-        # Most names of snapshots have one id, which is stored without a list to save memory.
-        self._found: dict[By, dict[Any, int | list[int]]] = {by: {} for by in By}
+        self._found: dict[By, dict[Any, _Ids]] = {by: {} for by in By}
         self._backup_times: dict[str, list[tuple[int, int]]] = {}  # by policy, sorted
 
     def find(self, by: By, key: Hashable) -> Sequence[int]:
         """The ids, sorted; good until the next change of the state."""
         ids = self._found[by].get(key, ())
         return (ids,) if isinstance(ids, int) else ids
+
+    def named(self, name: str) -> int:
+        """The id of the listed snapshot VOLUME@NAME, or 0."""
+        volume, _, short = name.partition("@")
+        ids = common_ids(self.find(By.VOLUME_NAME, volume), self.find(By.SHORT_NAME, short))
+        return ids[0] if ids else 0
 
     def under(self, *kinds: By) -> list[int]:
         """The ids under all keys of these kinds, in no order."""
@@ -123,12 +134,18 @@ class SnapshotIndex:
             members.add(volume_id)
         for by, key in _keys_of(volume):
             table = self._found[by]
-            if (ids := table.get(key)) is None:
+            ids = table.get(key)
+            if isinstance(ids, list):
+                if volume_id > ids[-1]:
+                    ids.append(volume_id)
+                else:
+                    insort(ids, volume_id)
+            elif ids is None:
                 table[key] = volume_id
             elif isinstance(ids, int):
-                table[key] = sorted((ids, volume_id))
+                table[key] = (ids, volume_id) if ids < volume_id else (volume_id, ids)
             else:
-                _insert(ids, volume_id)
+                table[key] = _packed(sorted((*ids, volume_id)))
         for policy, at_ms in _backup_times(volume) if volume.schedules else ():
             insort(self._backup_times.setdefault(policy, []), (at_ms, volume_id))
 
@@ -145,9 +162,9 @@ class SnapshotIndex:
             if isinstance(ids := table[key], int):
                 del table[key]
                 continue
+            ids = ids if isinstance(ids, list) else list(ids)
             del ids[bisect_left(ids, volume_id)]
-            if len(ids) == 1:
-                table[key] = ids[0]
+            table[key] = _packed(ids)
         for policy, at_ms in _backup_times(volume):
             times = self._backup_times[policy]
             del times[bisect_left(times, (at_ms, volume_id))]
@@ -187,6 +204,14 @@ def common_ids(*lists: Sequence[int]) -> Sequence[int]:
     for ids in others:
         found = [i for i in found if ids[bisect_right(ids, i) - 1] == i]
     return found
+
+
+def _packed(ids: list[int]) -> _Ids:
+    """Most names of snapshots have one id or a few, and a list would double their memory."""
+    if len(ids) <= _TUPLE_IDS_MAX:
+        return tuple(ids) if len(ids) > 1 else ids[0]
+    untrack(ids)
+    return ids
 
 
 def _insert(ids: list[int], volume_id: int) -> None:
@@ -256,11 +281,12 @@ def _snapshot_keys(snapshot: Volume, facts: Snapshot) -> _Keys:
     if snapshot.hidden:
         return [(By.POOL_HIDDEN, snapshot.pool_id)]
     volume_name, _, short_name = snapshot.name.partition("@")
+    by_pool, by_volume, by_volume_name, by_short_name = _OF_LISTED
     keys: _Keys = [
-        (By.POOL_SNAPSHOT, snapshot.pool_id),
-        (By.VOLUME_ID, facts.volume_id),
-        (By.VOLUME_NAME, volume_name),
-        (By.SHORT_NAME, short_name),
+        (by_pool, snapshot.pool_id),
+        (by_volume, facts.volume_id),
+        (by_volume_name, volume_name),
+        (by_short_name, short_name),
     ]
     if facts.group:
         keys.append((By.GROUP, facts.group))

@@ -162,7 +162,7 @@ class MetaState:
         self.migrating: set[int] = set()  # volumes with two exclusive attachments
         self.export_changes: Counter[str] = Counter()  # by gateway, for polls that wait
         self._exports_of_gateway: dict[str, set[int]] = {}
-        self._volume_id_of_name: dict[str, int] = {}
+        self._volume_id_of_name: dict[str, int] = {}  # without the snapshots that users see
         self._shares_of_server: dict[str, set[int]] = {}
         self._shares_of_node: dict[str, set[int]] = {}
         self._unfenced: dict[int, None] = {}
@@ -192,7 +192,9 @@ class MetaState:
 
     def find_volume(self, name: str, volume_id: int) -> Volume | None:
         """By name when there is one, else by id. Never a pending snapshot, or one in the trash."""
-        volume = self.volumes.get(self._volume_id_of_name.get(name, 0) if name else volume_id)
+        if name:
+            volume_id = self._volume_id_of_name.get(name) or self.snapshots.named(name)
+        volume = self.volumes.get(volume_id)
         return volume if volume is not None and volume.owns_name else None
 
     def need_volume(self, name: str, volume_id: int) -> Volume:
@@ -352,21 +354,22 @@ class MetaState:
         """Puts it in, or in place of its earlier record, with everything derived."""
         untrack(volume)
         untrack(volume.snapshot)
-        self.changes.volumes.add(volume.volume_id)
-        before = self.volumes.get(volume.volume_id)
-        self.volumes[volume.volume_id] = volume
+        volume_id = volume.volume_id
+        self.changes.volumes.add(volume_id)
+        before = self.volumes.get(volume_id)
+        self.volumes[volume_id] = volume
         if before is not None:
             self._unindex(before)
         self._index(volume)
         was_plain = before is not None and before.is_plain
-        if volume.is_plain and not was_plain:
-            insort(self.plain_ids, volume.volume_id)
+        if volume.snapshot is None and volume.is_plain and not was_plain:
+            insort(self.plain_ids, volume_id)
         elif was_plain and not volume.is_plain:
             self._unlist(volume)
         if volume.fenced_seq < volume.fence_seq:
-            self._unfenced[volume.volume_id] = None
-        else:
-            self._unfenced.pop(volume.volume_id, None)
+            self._unfenced[volume_id] = None
+        elif before is not None:
+            self._unfenced.pop(volume_id, None)
 
     def drop_volume(self, volume: Volume) -> None:
         self.changes.volumes.add(volume.volume_id)
@@ -380,7 +383,7 @@ class MetaState:
         self.unmatched.discard(volume.volume_id)
 
     def _index(self, volume: Volume) -> None:
-        if volume.owns_name:
+        if not volume.is_listed_snapshot and volume.owns_name:
             self._volume_id_of_name[volume.name] = volume.volume_id
         if volume.trashed:
             self.trash[volume.volume_id] = volume.trashed
@@ -390,13 +393,15 @@ class MetaState:
         self._count(volume, 1)
 
     def _unindex(self, volume: Volume) -> None:
-        if volume.owns_name:
+        if not volume.is_listed_snapshot and volume.owns_name:
             del self._volume_id_of_name[volume.name]
         self.trash.pop(volume.volume_id, None)
         self.snapshots.remove(volume)
         self._count(volume, -1)
 
     def _count(self, volume: Volume, sign: int) -> None:
+        if volume.snapshot and not volume.attachments:
+            return
         if volume.is_plain:
             self.volume_bytes += sign * volume.size_bytes
             self.provisioned_bytes[volume.pool_id] += sign * volume.size_bytes

@@ -9,6 +9,7 @@ longer than a slice at a time. Thread: the asyncio loop; the caller breathes bet
 from __future__ import annotations
 
 import dataclasses
+import sys
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from operator import attrgetter
@@ -57,6 +58,8 @@ VERSION = 1
 # The others stood for new records and fields, which speak for themselves.
 VERSIONS_READ = (1, 2, 3, 4)
 SLICE_RECORDS = 256
+_SLICE_BYTES = 32 * 1024
+_set_field = object.__setattr__
 
 # Where the state keeps each kind of record, in the order of the file.
 _SINGLES: dict[type, str] = {
@@ -153,18 +156,23 @@ class Restorer:
         self._rest = b""
         self._count = 0
         self._ended = False
+        self._kind: type | None = None  # of the last record
 
     def feed(self, data: bytes) -> Iterator[None]:
         """Yields after every slice of work."""
-        lines = (self._rest + data).split(b"\n")
-        self._rest = lines.pop()
-        for start in range(0, len(lines), SLICE_RECORDS):
+        data, start = self._rest + data, 0
+        last = data.rfind(b"\n")
+        self._rest = data[last + 1 :]
+        while start <= last:
+            end = data.index(b"\n", min(start + _SLICE_BYTES, last))
             try:
-                self._lines(lines[start : start + SLICE_RECORDS])
+                self._slice(data[start:end])
             except MALFORMED as error:
                 raise CodecError(
                     f"Line {self._count + 1} of the snapshot cannot be read: {error!s:.200}."
                 ) from None
+            self._state.changes.volumes.clear()  # a new state wakes all waiters anyway
+            start = end + 1
             yield
 
     def finish(self) -> MetaState:
@@ -173,38 +181,40 @@ class Restorer:
         self._state.raise_log_version(self._state.agreement.log_version)
         return self._state
 
-    def _lines(self, lines: list[bytes]) -> None:
-        """Records of one kind stand together, so only the first of them is asked for its kind."""
-        state, position = self._state, 0
-        while position < len(lines):
-            kind = self._begin(lines[position])
-            if kind is None:
-                position += 1
-                self._count += 1
-                continue
-            parse, read, put = SHAPES[kind].parse, SHAPES[kind].read, self._putter(kind)
-            alike = f'{{"is":"{kind.__name__}",'.encode()
-            while True:
-                put(record := read(parse(lines[position])))
-                if state.log_version < LOG_0_2 and _is_newer_than_0_1(record):
-                    state.raise_log_version(LOG_0_2)
-                position += 1
-                self._count += 1
-                if position == len(lines) or not lines[position].startswith(alike):
-                    break
+    def _slice(self, data: bytes) -> None:
+        """Most slices hold only more records of the last kind, and are parsed in one call."""
+        if self._kind and not self._ended:
+            shape = SHAPES[self._kind]
+            try:
+                records = list(map(shape.read, shape.decoder.decode_lines(data)))
+            except MALFORMED:
+                records = []
+            if records:
+                self._put(records)
+                return
+        for line in data.split(b"\n"):
+            self._line(line)
 
-    def _begin(self, data: bytes) -> type | None:
-        """Returns the kind of a record, and takes in any other line."""
+    def _put(self, records: list[Any]) -> None:
+        """They are of one kind."""
+        self._kind = type(records[0])
+        put = self._putter(self._kind)
+        for record in records:
+            put(record)
+        if self._state.log_version < LOG_0_2 and any(map(_is_newer_than_0_1, records)):
+            self._state.raise_log_version(LOG_0_2)
+        self._count += len(records)
+
+    def _line(self, data: bytes) -> None:
         if self._ended:
             raise CodecError("The snapshot goes on behind its end.")
         if self._count == 0:
             self._header(msgspec.json.decode(data, type=dict))
-            return None
-        line = msgspec.json.decode(data, type=_Line)
-        if line.kind:
-            return type(decode_record(data))
-        if isinstance(line.request, str) and isinstance(line.command, str):
-            remembered = Remembered(line.command, decode_record(line.result))
+        elif (line := msgspec.json.decode(data, type=_Line)).kind:
+            self._put([decode_record(data)])
+            return
+        elif isinstance(line.request, str) and isinstance(line.command, str):
+            remembered = Remembered(sys.intern(line.command), decode_record(line.result))
             self._state.remember(bytes.fromhex(line.request), remembered)
         elif line.end is None:
             raise CodecError(f"Line {self._count + 1} of the snapshot is of an unknown kind.")
@@ -212,7 +222,7 @@ class Restorer:
             raise CodecError("The snapshot lacks lines.")
         else:
             self._ended = True
-        return None
+        self._count += 1
 
     def _header(self, value: dict[str, Any]) -> None:
         if value.get("format") != FORMAT or value.get("version") not in VERSIONS_READ:
@@ -229,6 +239,8 @@ class Restorer:
         state = self._state
         if kind is Event:
             return state.events.put
+        if kind is Layer:
+            return self._put_layer
         if kind in _SINGLES:
             return partial(setattr, state, _SINGLES[kind])
         if kind not in _TABLES:
@@ -238,6 +250,15 @@ class Restorer:
             return lambda record: getattr(state, table).update({getattr(record, key): record})
         put: Callable[[Any], object] = attrgetter(key)(state)
         return put
+
+    def _put_layer(self, layer: Layer) -> None:
+        """The layer takes the volumes' objects for its ids, which halves its memory."""
+        volumes = self._state.volumes
+        if own := volumes.get(layer.layer_id):
+            _set_field(layer, "layer_id", own.volume_id)
+        if parent := volumes.get(layer.parent_id):
+            _set_field(layer, "parent_id", parent.volume_id)
+        self._state.lineage.put(layer)
 
 
 def _is_newer_than_0_1(record: Any) -> bool:

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import ctypes
 import logging
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import asdict
@@ -67,7 +68,7 @@ _log = logging.getLogger(__name__)
 
 EVENTS_PER_TURN = 32
 SUBMIT_SECONDS = 10.0
-_SNAPSHOT_PIECE_BYTES = 1024 * 1024
+_SNAPSHOT_PIECE_BYTES = 256 * 1024
 _SNAPSHOT_RETRY_SECONDS = 3.0
 _DUTY_RESTART_SECONDS = 1.0
 _LEAD_RETRY_SECONDS = 0.02
@@ -533,5 +534,7 @@ class Replicator:
             ) from None
         self.applied_index, self.applied_term = event.index, event.term
         self.snapshot_index = event.index
+        if trim := getattr(ctypes.pythonapi, "malloc_trim", None):
+            trim(ctypes.c_size_t(0))  # glibc would keep the memory that the tables have outgrown
         self.watches.notify_all()
         _log.info("snapshot installed", extra={"index": event.index, "term": event.term})

@@ -107,7 +107,7 @@ class Volume:
 
     @property
     def is_listed_snapshot(self) -> bool:
-        return self.snapshot is not None and not (self.hidden or self.is_pending)
+        return self.snapshot is not None and not (self.hidden or self.snapshot.attempt)
 
     @property
     def is_standby(self) -> bool:

@@ -138,7 +138,11 @@ def test_snapshots_share_their_values_and_cost_the_collector_nothing() -> None:
     data = b"".join(Capture(state).slices())
     loaded = restore(data[i : i + 99_999] for i in range(0, len(data), 99_999))
     assert (loaded.volumes, loaded.lineage.layers) == (state.volumes, state.lineage.layers)
+    with pytest.raises(CodecError, match="later"):  # amid records that are parsed together
+        restore([data.replace(b'"name":"v@1300"', b'"name":"v@1300","later":1')])
     for each in (state, loaded):
+        assert each.find_volume("v@1300", 0).volume_id == 1300
+        assert not any(each.find_volume(name, 1300) for name in ("v", "v@", "w@1300"))
         first, last = each.volumes[1000], each.volumes[1599]
         assert first.fence is last.fence
         assert first.size_bytes is last.size_bytes

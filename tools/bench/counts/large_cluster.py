@@ -36,11 +36,11 @@ _POINTER = struct.Struct("<IIQQQI")  # the head of the file `snapshot`
 class LargeCluster:
     """Its metaservers run as probed_metaserver.py. Every method may block."""
 
-    def __init__(self, directory: Path, metaservers: int = 1) -> None:
+    def __init__(self, directory: Path, metaservers: int = 1, store_bytes: int = 1 << 30) -> None:
         self.directory = ClusterDirectory(directory)
         self.local = LocalCluster(self.directory, 64, STEP_SECONDS)
         self.directory.make()
-        self.description = self.local.describe(metaservers, 1, 1 << 30)
+        self.description = self.local.describe(metaservers, 1, store_bytes)
         self.names = [each.name for each in self.description.metaservers]
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self._path = directory
