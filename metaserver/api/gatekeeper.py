@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator, Sequence
-from dataclasses import asdict, replace
+from dataclasses import replace
 from typing import Any
 
 from curve_py.access.credential import Credential
@@ -166,5 +166,5 @@ class RoleGatekeeper:
         try:
             await self._replicator.record(event)
         except (NotLeaderError, UnavailableError):
-            request = keys_pb2.RecordRefusalRequest(event=event_pb2.Event(**asdict(event)))
+            request = keys_pb2.RecordRefusalRequest(event=event_pb2.Event(**event.message_fields()))
             await self._client.call("RecordRefusal", request, _FORWARD_SECONDS)

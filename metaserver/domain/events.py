@@ -52,6 +52,8 @@ def keep_event(state: MetaState, event: Event, result: object) -> None:
         case Refusal(message=message):
             if event.kind is EventKind.CHANGE:  # a refused decision was only out of date
                 reason = message[:TEXT_CHARACTERS_MAX]
-                state.events.append(replace(event, kind=EventKind.REFUSAL, reason=reason))
+                state.events.append(
+                    replace(event, kind=EventKind.REFUSAL, reason=reason), state.log_version
+                )
         case _:
-            state.events.append(event)
+            state.events.append(event, state.log_version)

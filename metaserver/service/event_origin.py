@@ -2,14 +2,25 @@
 
 from __future__ import annotations
 
+import re
+from dataclasses import replace
+
 from curve_py import clock
+from curve_py.access.key import Role
 from curve_py.service.callers import Caller, caller
 from curve_py.types import EventKind
 from metaserver.domain.command import Command, declarations
 from metaserver.domain.event_texts import Text
 from metaserver.domain.events import Recorded
+from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.state import MetaState
 from metaserver.features.events.records import TEXT_CHARACTERS_MAX, Event
+
+# The metaserver's own worker and that of the node agent are named after their modules.
+_SERVICE = re.compile(
+    r"\((curve-(agent|chunkserver|csi|gateway|operator|share-server|worker)|(child|worker)\.py)\)$"
+)
+_SERVICE_ROLES = (Role.NODE, Role.GATEWAY, Role.SHARE_SERVER, Role.WORKER)
 
 
 def with_event(
@@ -22,7 +33,18 @@ def with_event(
         return command
     is_asked = command.request_id or declared.asked
     text = text._replace(reason=reason or text.reason)
-    return Recorded(event_of(text, caller.get() if is_asked else None), command)
+    return Recorded(classified(state, event_of(text, caller.get() if is_asked else None)), command)
+
+
+def classified(state: MetaState, event: Event) -> Event:
+    """Marks the call of a service as routine, once all metaservers can read that mark."""
+    key = state.keys.get(event.key)
+    is_service = (
+        event.action == "key.enrol"
+        or _SERVICE.search(event.actor)
+        or (key and key.role in _SERVICE_ROLES)
+    )
+    return replace(event, routine=True) if is_service and state.log_version >= LOG_0_4 else event
 
 
 def event_of(text: Text, asker: Caller | None = None) -> Event:

@@ -61,7 +61,7 @@ from metaserver.domain.state import MetaState
 from metaserver.domain.state_file import Capture, Restorer
 from metaserver.features.events.records import Event
 from metaserver.service.acting_key import with_key
-from metaserver.service.event_origin import with_event
+from metaserver.service.event_origin import classified, with_event
 from metaserver.service.watches import Watches
 
 _log = logging.getLogger(__name__)
@@ -238,7 +238,7 @@ class Replicator:
         can read the first one. Raises CurveError.
         """
         self.require_leader()
-        await self._propose(Recorded(event))
+        await self._propose(Recorded(classified(self.state, event)))
 
     async def _propose(self, command: Entry) -> object:
         data = encode_command(command)

@@ -7,7 +7,7 @@ keys. All metaservers then read version 9 of the log.
 from __future__ import annotations
 
 import heapq
-from dataclasses import fields, replace
+from dataclasses import replace
 from typing import Any
 
 from curve_py import clock
@@ -102,7 +102,7 @@ class KeyCalls(Calls):
     async def RecordRefusal(self, request: pb.RecordRefusalRequest, _: Any) -> Empty:
         self._replicator.require_leader()
         if self._state.events.is_recording:
-            told = {field.name: getattr(request.event, field.name) for field in fields(Event)}
+            told = {f.name: getattr(request.event, f.name) for f in request.event.DESCRIPTOR.fields}
             await self._replicator.record(replace(Event(**told), kind=EventKind.REFUSAL))
         return Empty()
 

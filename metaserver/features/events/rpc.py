@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import asdict
 from typing import Any
 
 from curve_py.errors import InvalidError
@@ -39,7 +38,7 @@ class EventCalls(Calls):
             if len(answer.events) == limit:
                 answer.more = True
                 break
-            answer.events.add(**asdict(event))
+            answer.events.add(**event.message_fields())
         return answer
 
     @rpc(CLUSTER_ADMINS)

@@ -90,7 +90,9 @@ class MetadataRestore:
             if not order.dry_run:
                 state.restoration = report
                 if state.events.is_recording:
-                    state.events.append(event_of(Text("metadata.restore"), caller.get()))
+                    state.events.append(
+                        event_of(Text("metadata.restore"), caller.get()), state.log_version
+                    )
                 commands = await asyncio.to_thread(list, commands_of(state))
                 del state  # the commands build a second one
                 await self._replicator.seed(commands)

@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 from typing import Any, Self
 
 from curve_py.access.key import Role
-from curve_py.types import POLICY_MARK
 from metaserver.domain import fates, mirrors
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, joined, volume_name
@@ -129,9 +128,9 @@ class AttachVolume(Command[Attached]):
 
 
 def _is_routine(state: MetaState, volume: Volume | None, holder: str) -> bool:
-    """The rounds of a mirror and the backups of a policy would soon displace all other events."""
+    """A mirror or a backup has events of its own, to which its attachments add nothing."""
     tasks = state.transfers.of(volume.snapshot.volume_id) if volume and volume.snapshot else ()
-    holders = (each.holder for each in tasks if each.schedule.startswith(POLICY_MARK))
+    holders = (each.holder for each in tasks)
     return mirrors.is_worker(holder) or holder in holders
 
 

@@ -10,12 +10,13 @@ from metaserver.domain import machine
 from metaserver.domain.codec import encode_command
 from metaserver.domain.command import declarations
 from metaserver.domain.events import Recorded
+from metaserver.domain.log_version import LOG_0_3, LOG_0_4, version_of
 from metaserver.domain.state import MetaState
 from metaserver.domain.state_file import Capture, restore
 from metaserver.features.attachments.commands.publications import RegisterNode
 from metaserver.features.events.records import EVENTS_PER_KIND_MAX, Event
 from metaserver.features.volumes.commands.lifecycle import DeleteVolume
-from metaserver.service.event_origin import with_event
+from metaserver.service.event_origin import classified, with_event
 
 REGISTER = RegisterNode(b"r" * 16, 1, "node-a", "")
 
@@ -65,6 +66,36 @@ def test_a_flood_of_one_kind_spares_the_others_also_through_a_snapshot():
     apply(restored, EventKind.DECISION)
     ids = [event.event_id for event in restored.events.newest_first()]
     assert ids == [*range(EVENTS_PER_KIND_MAX + 4, 3, -1), 1]
+
+
+def record(state, action, program, count=1):
+    event = classified(state, Event(1, EventKind.CHANGE, action, actor=f"ada@host ({program})"))
+    assert version_of(Recorded(event)) <= state.log_version
+    for _ in range(count):
+        machine.apply(state, encode_command(Recorded(event)))
+
+
+@pytest.mark.parametrize("version", [LOG_0_3, LOG_0_4])
+@pytest.mark.parametrize("flood", [("volume.delete", "curve-csi"), ("backup.create", "curve")])
+def test_routine_work_spares_the_actions_of_people_once_all_agree(monkeypatch, version, flood):
+    monkeypatch.setattr("metaserver.features.events.records.EVENTS_PER_KIND_MAX", 20)
+    state = MetaState()
+    state.raise_log_version(version)
+    record(state, "turn.begin", "curve-operator")
+    record(state, "turn.end", "curve")
+    record(state, "volume.delete", "curve", 5)
+    record(state, *flood, 30)
+    restored = restore(Capture(state).slices())
+    restored.raise_log_version(version)
+    for each in (state, restored):
+        record(each, *flood, 3)
+        assert each.events.last_turn.action == "turn.end"
+    assert restored.events.copy_all() == state.events.copy_all()
+    ids = [event.event_id for event in state.events.newest_first()][::-1]
+    if version == LOG_0_3:
+        assert ids == [*range(21, 41)]
+    else:
+        assert ids == [*range(1, 8), *range(22 if "curve-csi" in flood else 27, 41)]
 
 
 def test_the_address_of_a_caller():
