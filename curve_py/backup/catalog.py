@@ -14,15 +14,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from curve_py.backup.keys import read_key
+from curve_py.backup.layout import COMPLETE, Backup
 from curve_py.backup.named import bind
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.patience import Patience
 from curve_py.backup.raw_file import Progress, RawFile
 from curve_py.backup.reader import BackupReader, data_key_of
-from curve_py.backup.repository import COMPLETE, Backup, Repository, check_complete
+from curve_py.backup.repository import Repository, check_complete
 from curve_py.backup.verification import record_damage, verify
-from curve_py.errors import ConflictError, ExistsError, NotFoundError
+from curve_py.errors import ConflictError, ExistsError, InvalidError, NotFoundError
 from curve_py.sizes import format_size, parse_rate
 from curve_py.user_files import expand_home
 
@@ -49,6 +50,12 @@ class BackupInfo:
     of_share: bool = False
     labels: Mapping[str, str] = field(default_factory=dict)
     copied_at_ms: int = 0  # not 0: a copy of the cluster wrote it, which began at this time
+
+
+@dataclass(frozen=True, slots=True)
+class BackupPage:
+    backups: tuple[BackupInfo, ...]
+    next: str | None  # `after` of the next page; None on the last
 
 
 class Cluster(Protocol):
@@ -84,6 +91,16 @@ class BackupCatalog:
     def list(self, volume: str = "") -> builtins.list[BackupInfo]:
         """Returns the backups of one volume or of all, by volume and oldest first."""
         return list(in_order(self._info, self._repository.backups(volume)))
+
+    def page(self, volume: str = "", *, after: str = "", limit: int = 100) -> BackupPage:
+        """Returns up to `limit` backups, and reads no others. Pass the page's `next` as `after`
+        until that is None. A deletion does not shift the later pages.
+        """
+        if limit < 1:
+            raise InvalidError(f"A page of {limit} backups is empty.", "Ask for at least 1.")
+        found = self._repository.page(volume, after, limit + 1)
+        following = found[limit - 1].place if len(found) > limit else None
+        return BackupPage(tuple(in_order(self._info, found[:limit])), following)
 
     def get(self, name: str) -> BackupInfo:
         """Returns the backup "VOLUME@SNAPSHOT"."""

@@ -18,8 +18,18 @@ from dataclasses import dataclass
 from curve_py.backup.damage import Flaws, mark_affected
 from curve_py.backup.documents import SEGMENTS_MAX, Description, Encryption, Manifest, Segment
 from curve_py.backup.keys import Key, new_key
+from curve_py.backup.layout import (
+    BEGUN,
+    COMPLETE,
+    DELETING,
+    PROGRESS,
+    Backup,
+    number_of,
+    pointers_prefix,
+)
+from curve_py.backup.links import chain_of, link_for
 from curve_py.backup.parallel import in_order
-from curve_py.backup.repository import BEGUN, COMPLETE, DELETING, PROGRESS, Backup, Repository
+from curve_py.backup.repository import Repository
 from curve_py.errors import (
     BusyError,
     ConflictError,
@@ -29,6 +39,9 @@ from curve_py.errors import (
     NotFoundError,
     UnsupportedError,
 )
+
+# The bounds of a search for a chain without a pointer, if nothing says that there is one.
+SEARCHED_BACKUPS_MAX, SEARCHED_MANIFESTS_MAX = 300, 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,22 +86,40 @@ class Order:
         return hmac.digest(self.tag_key, text.encode(), "sha256").hex()
 
 
-def directory_of(repository: Repository, snapshot: Description, family: Collection[str]) -> str:
-    """Where the volume's chain is. `family` has the present names of the volume's snapshots."""
-    volume = snapshot.name.partition("@")[0]
+def directory_of(
+    repository: Repository,
+    snapshot: Description,
+    family: Collection[str],
+    was_backed_up: Callable[[], bool] = lambda: False,
+) -> str:
+    """Where the volume's chain is. `family` has the present names of the volume's snapshots, and
+    `was_backed_up` says whether the cluster remembers a backup of it in this repository.
+    """
+    volume, chain = snapshot.name.partition("@")[0], chain_of(snapshot)
 
     def first_own(backups: Iterable[Backup]) -> str:
-        for backup in backups:
+        for backup in (each for each in backups if not each.link or each.link.chain == chain):
             with contextlib.suppress(UnsupportedError):  # a newer cluster shares the repository
                 manifest = repository.readable_manifest(backup)
                 if manifest and manifest.snapshot.is_of_same_volume(snapshot):
                     return backup.volume
         return ""
 
-    found = first_own(reversed(repository.backups(volume)))
+    found = first_own(reversed(repository.backups(volume))) or first_own(
+        backup
+        for directory in repository.directories(pointers_prefix(chain))
+        for backup in reversed(repository.stored(directory))
+    )
+    # Versions before 0.4.0 wrote no pointer, and the volume may have been renamed since.
     if not found and (others := {n.partition("@")[2] for n in family if n != snapshot.name}):
-        elsewhere = (each for each in repository.stored("") if each.volume != volume)
-        found = first_own(each for each in elsewhere if each.snapshot in others)
+        exists = was_backed_up()
+        listed = repository.stored("") if exists else repository.page("", "", SEARCHED_BACKUPS_MAX)
+        namesakes = [
+            b for b in listed if b.volume != volume and b.snapshot in others and not b.link
+        ]
+        newest = list({each.volume: each for each in namesakes}.values())
+        likely = list(dict.fromkeys(newest + namesakes))
+        found = first_own(likely if exists else likely[:SEARCHED_MANIFESTS_MAX])
     return found or volume
 
 
@@ -105,10 +136,11 @@ def begin(repository: Repository, order: Order, directory: str = "") -> tuple[Ba
     if inherited is not None:
         manifest.base, manifest.base_identity = inherited.snapshot.name, inherited.snapshot.identity
         manifest.segments = inherited.segments
-    number = 1 + max((int(each.backup_id.partition("-")[0]) for each in known), default=0)
+    number = 1 + max((number_of(each.backup_id) for each in known), default=0)
     backup = Backup(directory or volume, f"{number:06}-{secrets.token_hex(4)}", short_name)
     save(repository, backup, manifest, BEGUN)
     backup = repository.mark_name(backup, volume)
+    repository.mark_link(backup, link_for(manifest, base.backup_id if base else ""))
     # A sweep that has missed BEGUN can have taken the base's objects only if the base is deleted.
     # Likewise, a search for damage that has missed BEGUN has marked the base by now.
     if base is not None and not any(b.is_usable for b in repository.anew(base)):
@@ -239,11 +271,13 @@ def _flaws(repository: Repository, backup: Backup, manifest: Manifest) -> Flaws:
     # Sorted hashes take 8 bytes for each pack, where a set of names would take 150.
     present = array("q", sorted(map(hash, repository.objects.keys(backup.data_key("")))))
 
-    def is_missing(pack: str) -> bool:
-        wanted = hash(backup.data_key(pack))
+    def is_missing(name: str) -> bool:
+        wanted = hash(backup.data_key(name))
         return bisect_left(present, wanted) == bisect_right(present, wanted)
 
     def flaws_of(segment: Segment) -> list[str]:
+        if is_missing(segment.name):  # the repository may remember its content
+            return [segment.name]
         try:
             return list(filter(is_missing, repository.index(backup, segment).pack_blocks))
         except (NotFoundError, CorruptError):

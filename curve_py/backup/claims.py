@@ -33,7 +33,7 @@ class Item(NamedTuple):
     """A backup of the schedule, which any of the clusters may have written."""
 
     name: str
-    written_at_ms: int | None  # None: it is unreadable, so it may belong to another schedule
+    written_at_ms: int | None  # None: it is unread or unreadable, so only its name can claim it
     is_usable: bool = True
 
 
@@ -49,11 +49,13 @@ class ClaimDocument(Document):
         return is_early or item.name in self.backups
 
 
-def read_claims(repository: Repository, folder: str) -> dict[str, ClaimDocument | None]:
+def read_claims(
+    repository: Repository, folder: str, but: str = ""
+) -> dict[str, ClaimDocument | None]:
     """By token. None stands for a corrupt one."""
     found: dict[str, ClaimDocument | None] = {}
     for key in repository.objects.keys(folder):
-        if match := _NAME.fullmatch(key.removeprefix(folder)):
+        if (match := _NAME.fullmatch(key.removeprefix(folder))) and match[1] != but:
             try:
                 found[match[1]] = repository.document(key, ClaimDocument)
             except CorruptError:
@@ -88,12 +90,19 @@ class Claim:
         self._store(replaced=earlier)
 
     def expire(
-        self, items: Sequence[Item], keep: int, delete: Callable[[list[str]], Collection[str]]
+        self,
+        items: Sequence[Item],
+        keep: int,
+        delete: Callable[[list[str]], Collection[str]],
+        dated: Callable[[], Sequence[Item]] | None = None,
     ) -> None:
         """Gives up the backups that are older than the newest `keep` usable ones. `items` are
-        sorted by age, oldest first. `delete` returns the names that it had to spare.
+        sorted by age, oldest first. `delete` returns the names that it had to spare. With
+        `dated`, which returns the items with all their times, those that `lists` knows need none.
         """
         others = self._others()
+        if others and dated:
+            items = dated()
         unclaimed = [
             item
             for item in items
@@ -123,8 +132,7 @@ class Claim:
         return name in self._own.backups
 
     def _others(self) -> dict[str, ClaimDocument]:
-        found = read_claims(self._repository, self._folder)
-        found.pop(self._token, None)
+        found = read_claims(self._repository, self._folder, but=self._token)
         if corrupt := [token for token, claim in found.items() if claim is None]:
             raise CorruptError(
                 "The backup is complete, but no older one was deleted, because the object "

@@ -10,8 +10,9 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from curve_py.backup.documents import Segment
+from curve_py.backup.layout import Backup
 from curve_py.backup.reader import BackupReader, runs_of
-from curve_py.backup.repository import Backup, Repository
+from curve_py.backup.repository import Repository
 from curve_py.errors import CorruptError
 
 Flaws = Mapping[int, Collection[str]]  # by segment, the names of missing or corrupt objects

@@ -18,7 +18,9 @@ class BoundName(str):
     record: pb.NamedRepository
     call: Call
 
-    def use(self, action: str, key: str, continuation: str = "", data: bytes = b"") -> str:
+    def use(
+        self, action: str, key: str, continuation: str = "", data: bytes = b"", after: str = ""
+    ) -> str:
         """Returns a signed URL for one request."""
         request = pb.UseRepositoryRequest(
             name=self,
@@ -27,6 +29,7 @@ class BoundName(str):
             key=key,
             continuation=continuation,
             data=data,
+            after=after,
         )
         return str(self.call("UseRepository", request).url)
 

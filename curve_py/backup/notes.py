@@ -10,8 +10,9 @@ import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from curve_py.backup.layout import Backup
 from curve_py.backup.named import Call
-from curve_py.backup.repository import Backup, Repository, being_restored
+from curve_py.backup.repository import Repository, being_restored
 from curve_py.errors import CurveError, ForbiddenError, UnsupportedError
 from curve_py.proto import transfer_pb2 as pb
 

@@ -66,8 +66,8 @@ class Objects(Protocol):
         """Tries to delete up to BATCH_KEYS_MAX objects with one request. Returns those left."""
         ...
 
-    def keys(self, prefix: str) -> Iterator[str]:
-        """Yields the keys below `prefix`, which ends with a slash."""
+    def keys(self, prefix: str, after: str = "") -> Iterator[str]:
+        """Yields the keys below `prefix`, which ends with a slash, from behind the key `after`."""
         ...
 
     def sizes(self, prefix: str) -> Iterator[tuple[str, int]]:
@@ -186,13 +186,16 @@ class InBucket:
             deleted = {each.get("Key", "") for each in answer.get("Deleted", ())}
         return [key for key in keys if self._root + key not in deleted]
 
-    def keys(self, prefix: str) -> Iterator[str]:
-        return (key for key, _ in self.sizes(prefix))
+    def keys(self, prefix: str, after: str = "") -> Iterator[str]:
+        return (key for key, _ in self.sizes(prefix, after))
 
-    def sizes(self, prefix: str) -> Iterator[tuple[str, int]]:
+    def sizes(self, prefix: str, after: str = "") -> Iterator[tuple[str, int]]:
+        start: dict[str, Any] = {"StartAfter": self._root + after} if after else {}
         with self._errors():
             pages = self._client.get_paginator("list_objects_v2")
-            for page in pages.paginate(Bucket=self.location.bucket, Prefix=self._root + prefix):
+            for page in pages.paginate(
+                Bucket=self.location.bucket, Prefix=self._root + prefix, **start
+            ):
                 for found in page.get("Contents", ()):
                     yield found["Key"].removeprefix(self._root), found.get("Size", 0)
 
@@ -200,7 +203,7 @@ class InBucket:
         """With the region that a listing has shown, because a signed URL follows no redirect."""
         return replace(self.location, region=self._bucket.stated_region or self.location.region)
 
-    def signed_url(self, action: str, key: str, continuation: str = "") -> str:
+    def signed_url(self, action: str, key: str, continuation: str = "", after: str = "") -> str:
         """Permits its holder this one request. It does not block."""
         if action not in ("get", "put", "delete", "list") or (action == "list") != key.endswith(
             "/"
@@ -210,6 +213,7 @@ class InBucket:
             if action == "list":
                 arguments.update(Prefix=arguments.pop("Key"), EncodingType="url")
                 arguments.update({"ContinuationToken": continuation} if continuation else {})
+                arguments.update({"StartAfter": self._root + after} if after else {})
             method = "list_objects_v2" if action == "list" else f"{action}_object"
             return self._client.generate_presigned_url(method, arguments, SIGNED_SECONDS)
 
@@ -225,7 +229,8 @@ class _SignedByCluster(InBucket):
         if "Key" in arguments:
             return self._name.use(method.lower(), arguments["Key"].removeprefix(self._root))
         folder = arguments["Prefix"].removeprefix(self._root)
-        return self._name.use("list", folder, arguments.get("ContinuationToken", ""))
+        after = arguments.get("StartAfter", "").removeprefix(self._root)
+        return self._name.use("list", folder, arguments.get("ContinuationToken", ""), after=after)
 
     def put(self, key: str, data: bytes, *, replace: bool = True) -> None:
         if key.startswith("backups/"):
@@ -294,12 +299,15 @@ class _InDirectory:
     def delete_batch(self, keys: Sequence[str]) -> list[str]:
         return list(keys)
 
-    def keys(self, prefix: str) -> Iterator[str]:
-        entries: list[tuple[str, bool]] = []
+    def keys(self, prefix: str, after: str = "") -> Iterator[str]:
+        entries: list[str] = []
         with contextlib.suppress(NotFoundError), self._about(prefix) as path:
-            entries = sorted((entry.name, entry.is_dir()) for entry in os.scandir(path))
-        for name, is_folder in entries:
-            yield from self.keys(f"{prefix}{name}/") if is_folder else [prefix + name]
+            entries = sorted(prefix + each.name + "/" * each.is_dir() for each in os.scandir(path))
+        for key in entries:
+            if key.endswith("/") and (key > after or after.startswith(key)):
+                yield from self.keys(key, after)
+            elif key > after:
+                yield key
 
     def sizes(self, prefix: str) -> Iterator[tuple[str, int]]:
         for key in self.keys(prefix):

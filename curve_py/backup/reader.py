@@ -14,9 +14,10 @@ from curve_py.backup import documents
 from curve_py.backup.blocks import WINDOW_BYTES, Range
 from curve_py.backup.documents import SEGMENT_BYTES, SEGMENT_WINDOWS, Frame, Manifest, blocks_of
 from curve_py.backup.keys import Key, decrypt, parse_key
+from curve_py.backup.layout import Backup
 from curve_py.backup.named import BoundName
 from curve_py.backup.parallel import in_order
-from curve_py.backup.repository import Backup, Repository
+from curve_py.backup.repository import Repository
 from curve_py.errors import CorruptError, NotFoundError, UnavailableError
 from curve_py.types import BLOCK_BYTES
 

@@ -1,4 +1,4 @@
-"""A repository of backups: its layout, and finding and deleting backups (docs/formats/backups.md).
+"""A repository of backups: finding, marking and deleting them (docs/formats/backups.md).
 
 Several processes may use a repository at once, without locks. Invariants:
 
@@ -21,18 +21,33 @@ import re
 import socket
 import threading
 from collections import deque
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
 from functools import partial
-from itertools import islice
+from itertools import groupby, islice
 from typing import Any, TypeVar
 
 from curve_py.backup import documents
-from curve_py.backup.documents import ID_PATTERN, Document, Index, Manifest, Segment
+from curve_py.backup.documents import Document, Index, Manifest, Segment
+from curve_py.backup.layout import (
+    BACKUP_KEY,
+    BEGUN,
+    COMPLETE,
+    DAMAGED,
+    DELETING,
+    NAME_PATTERN,
+    NAMED,
+    PROGRESS,
+    READER,
+    Backup,
+    pointers_prefix,
+)
+from curve_py.backup.links import Link, link_among
 from curve_py.backup.location import NeedsVirtualHostError
 from curve_py.backup.named import BoundName
-from curve_py.backup.objects import Guard, open_objects
+from curve_py.backup.objects import BATCH_KEYS_MAX, Guard, open_objects
 from curve_py.backup.parallel import in_order
+from curve_py.backup.sweep import Sweep
 from curve_py.errors import (
     BusyError,
     ConflictError,
@@ -43,21 +58,16 @@ from curve_py.errors import (
     NoSpaceError,
     NotFoundError,
     UnavailableError,
+    UnsupportedError,
 )
 from curve_py.proto.transfer_pb2 import TransferSecrets
 
 MARKER = "curve-repository.json"
-BEGUN, PROGRESS, COMPLETE = "begun.json.zst", "progress.json.zst", "complete.json.zst"
-DELETING = "deleting"
-DAMAGED = "damaged"
-READER = "reader-"
-NAMED = "named-"
 FULL_ERRORS = (NoSpaceError, HostExhaustedError)  # of a bucket, and of a directory
 
-_NAME = r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}"
-_KEY = re.compile(rf"backups/({_NAME})/({ID_PATTERN})@({_NAME})/([^/]+)")
 _MARKER_BYTES_MAX = 64 * 1024
 _READS_MAX = 4
+_REMEMBERED_BYTES_MAX = 8 * 1024**2
 # A process downloads only a few large documents at once.
 _SMALL_BYTES = 1024**2
 _large_downloads = threading.BoundedSemaphore(4)
@@ -65,55 +75,6 @@ _LARGE_WAIT_SECONDS = 60.0
 
 _Result = TypeVar("_Result")
 _Document = TypeVar("_Document", bound=Document)
-
-
-@dataclass(frozen=True, slots=True, order=True)
-class Backup:
-    """A backup's directory as a listing showed it. The backups of a volume sort by age."""
-
-    volume: str  # the name of its directory
-    backup_id: str
-    snapshot: str  # the part of its name after "@"
-    files: frozenset[str] = frozenset()
-
-    @property
-    def name(self) -> str:
-        later_names = (file.removeprefix(NAMED) for file in self.files if file.startswith(NAMED))
-        volume = max((each for each in later_names if re.fullmatch(_NAME, each)), default="")
-        return f"{volume or self.volume}@{self.snapshot}"
-
-    @property
-    def unique_name(self) -> str:
-        return f"{self.volume}@{self.backup_id}"
-
-    @property
-    def state(self) -> str:
-        if DELETING in self.files:
-            return "deleting"
-        return "complete" if self.files >= {BEGUN, COMPLETE} else "incomplete"
-
-    @property
-    def is_complete(self) -> bool:
-        return self.state == "complete"
-
-    @property
-    def is_damaged(self) -> bool:
-        return DAMAGED in self.files
-
-    @property
-    def is_usable(self) -> bool:
-        return self.is_complete and not self.is_damaged
-
-    @property
-    def readers(self) -> list[str]:
-        """The loads that have marked it, each as TIME@VOLUME."""
-        return sorted(file.removeprefix(READER) for file in self.files if file.startswith(READER))
-
-    def key(self, file: str) -> str:
-        return f"backups/{self.volume}/{self.backup_id}@{self.snapshot}/{file}"
-
-    def data_key(self, name: str) -> str:
-        return f"data/{self.volume}/{name}"
 
 
 class Repository:
@@ -126,8 +87,13 @@ class Repository:
         *,
         create: bool = False,
         guard: Guard = contextlib.nullcontext,
+        remember_indexes: bool = False,
     ) -> None:
-        """Raises NotFoundError if there is no repository at the URL, unless `create` is set."""
+        """Raises NotFoundError if there is no repository at the URL, unless `create` is set.
+        `remember_indexes` suits one attempt at a backup, which needs each of them several times.
+        """
+        self._remembered: dict[tuple[str, str], bytes] = {}  # by key and checksum
+        self._spare_bytes = _REMEMBERED_BYTES_MAX if remember_indexes else 0
         self.objects = open_objects(url, secrets, guard)
         self.name = url if isinstance(url, BoundName) else None
         # Carries out each read and each listing of backups, and may repeat them.
@@ -208,11 +174,16 @@ class Repository:
         def decode(data: bytes) -> _Document:
             if sha256 and documents.checksum(data) != sha256:
                 raise documents.corrupt(key)
+            if sha256 and len(data) <= self._spare_bytes:
+                self._spare_bytes -= len(data)
+                self._remembered[key, sha256] = data
             return kind.decode(data, key)
 
         def decode_if_small(data: bytes) -> _Document | None:
             return decode(data) if len(data) < _SMALL_BYTES else None
 
+        if known := self._remembered.get((key, sha256)):
+            return kind.decode(known, key)
         if small := self.read(key, decode_if_small, 0, _SMALL_BYTES):
             return small
         if not _large_downloads.acquire(timeout=_LARGE_WAIT_SECONDS):
@@ -226,27 +197,60 @@ class Repository:
 
     def backups(self, name: str = "") -> list[Backup]:
         """All backups, or those that match VOLUME, VOLUME@SNAPSHOT or VOLUME@ID, oldest first."""
-        if name and not re.fullmatch(f"{_NAME}(@{_NAME})?", name):
+        if name and not re.fullmatch(f"{NAME_PATTERN}(@{NAME_PATTERN})?", name):
             raise _not_a_name(name)
         volume, _, short_name = name.partition("@")
-        prefix = f"renamed/{volume}/"
-        aliases = self.patience(partial(self._listed, prefix)) if volume else []
-        directories = (key.removeprefix(prefix) for key in aliases)
         renamed = [
             backup
-            for directory in directories
-            if re.fullmatch(_NAME, directory) and directory != volume
+            for directory in (self.directories(f"renamed/{volume}/") if volume else ())
+            if directory != volume
             for backup in self.stored(directory, short_name)
             if NAMED + volume in backup.files
         ]
         return renamed + self.stored(volume, short_name)
+
+    def directories(self, prefix: str) -> list[str]:
+        """Those to which the aliases or pointers below `prefix` lead."""
+        names = (key.removeprefix(prefix) for key in self.patience(partial(self._listed, prefix)))
+        return [name for name in names if re.fullmatch(NAME_PATTERN, name)]
+
+    def page(self, name: str, after: str, count: int) -> list[Backup]:
+        """Up to `count` of `backups(name)` that follow the place `after`. Volumes come in the order
+        of the store's listing, and only this part of it is read.
+        """
+        start = after and f"backups/{after}/~"  # sorts after all objects of that backup
+        last = BACKUP_KEY.fullmatch(start)
+        if after and not last:
+            raise InvalidError(
+                f"{after!r:.300} is no place in a list of backups.",
+                "Give the value that came with the previous page, or none for the first page.",
+            )
+        if name:
+
+            def rank(backup: Backup) -> tuple[bool, str, str]:
+                return backup.volume == name.partition("@")[0], backup.volume, backup.backup_id
+
+            passed = rank(Backup(last[1], last[2], last[3])) if last else ()
+            return sorted((b for b in self.backups(name) if rank(b) > passed), key=rank)[:count]
+        keys = filter(None, map(BACKUP_KEY.fullmatch, self._keys("backups/", start)))
+        places = groupby(keys, lambda key: (key[1], key[2], key[3]))
+        found = [
+            Backup(*place, frozenset(key[4] for key in files))
+            for place, files in islice(places, min(count, self.listed_objects_max + 1))
+        ]
+        if any(each.place == after for each in found):
+            raise UnsupportedError(
+                f"The server of {self.url} cannot begin a listing after a given object.",
+                "List the backups of one volume, or all with `curve backup list --limit 0`.",
+            )
+        return found
 
     def stored(self, directory: str, short_name: str = "") -> list[Backup]:
         """The backups that can share objects, or those of them with this snapshot name or id."""
         prefix = f"backups/{directory}/" if directory else "backups/"
         files: dict[tuple[str, str, str], set[str]] = {}
         for key in self.patience(partial(self._listed, prefix)):
-            if (match := _KEY.fullmatch(key)) and short_name in ("", match[2], match[3]):
+            if (match := BACKUP_KEY.fullmatch(key)) and short_name in ("", match[2], match[3]):
                 files.setdefault((match[1], match[2], match[3]), set()).add(match[4])
         return [Backup(*place, frozenset(files[place])) for place in sorted(files)]
 
@@ -255,13 +259,17 @@ class Repository:
         return self.stored(backup.volume, backup.backup_id)
 
     def _listed(self, prefix: str) -> list[str]:
-        keys = list(islice(self.objects.keys(prefix), self.listed_objects_max + 1))
-        if len(keys) > self.listed_objects_max:
-            raise InvalidError(
-                f"{self.url} has more than {self.listed_objects_max} objects below {prefix}.",
-                "Ask for the backups of one volume, or use `curve backup list`.",
-            )
-        return keys
+        return list(self._keys(prefix))
+
+    def _keys(self, prefix: str, after: str = "") -> Iterator[str]:
+        for count, key in enumerate(self.objects.keys(prefix, after)):
+            if count == self.listed_objects_max:
+                raise InvalidError(
+                    f"{self.url} has more than {count} objects below {prefix}.",
+                    "Ask for one volume, or for pages: with `cursor` in the REST API, or with "
+                    "`curve backup list --limit N`.",
+                )
+            yield key
 
     def find(self, name: str) -> Backup:
         """The backup VOLUME@SNAPSHOT or VOLUME@ID. A complete and intact one is preferred."""
@@ -324,6 +332,11 @@ class Repository:
         self.objects.put(backup.key(NAMED + volume), b"")
         return replace(backup, files=backup.files | {NAMED + volume})
 
+    def mark_link(self, backup: Backup, link: Link) -> None:
+        """Each backup renews the pointer, because a deleter may have missed the previous one."""
+        self.objects.put(backup.key(link.file), b"")
+        self.objects.put(pointers_prefix(link.chain) + backup.volume, b"")
+
     def mark_reader(self, backup: Backup, reader: str, cluster: str = "") -> None:
         """Keeps the backup from being deleted. `reader` is TIME@VOLUME, in that cluster."""
         self.objects.put(backup.key(READER + reader), cluster.encode())
@@ -353,10 +366,12 @@ class Repository:
 
     # --- Deleting -------------------------------------------------------------------------------
 
-    def delete(self, backups: list[Backup]) -> int:
+    def delete(self, backups: list[Backup], *, thorough: bool = True) -> int:
         """Deletes backups of one directory, and the objects that no other backup uses. Returns the
-        bytes of those objects.
+        bytes of those objects. `Sweep.unused` explains `thorough`.
         """
+        if not backups:
+            return 0
         freed_bytes = 0
         for backup in backups:
             try:
@@ -367,17 +382,22 @@ class Repository:
                 freed_bytes += self._empty_unfinished(backup)
                 self.objects.put(backup.key(DELETING), b"")
             self.objects.delete(backup.key(BEGUN))
-        if backups:
-            freed_bytes += self._sweep(backups[0].volume)
+        sweep, directory = Sweep(self, backups), backups[0].volume
+        unused = sweep.unused(thorough=thorough)
+        self._delete_all(unused)
+        chains = {link.chain for each in sweep.survivors if (link := each.link)}
         for backup in backups:
             last = backup.key(DELETING)
-            self._delete_all([key for key in self.objects.keys(backup.key("")) if key != last])
+            keys = [key for key in self.objects.keys(backup.key("")) if key != last]
+            link = link_among(key.rpartition("/")[2] for key in keys)
+            if link and link.chain not in chains:
+                self.objects.delete(pointers_prefix(link.chain) + directory)
+            self._delete_all(keys)
             self.objects.delete(last)
-        if backups:
-            claims = list(self.objects.keys(claims_prefix(backups[0].volume)))
-            if claims and not self.stored(backups[0].volume):
-                self._delete_all(claims)
-        return freed_bytes
+        claims = [] if sweep.survivors else list(self.objects.keys(claims_prefix(directory)))
+        if claims and not self.stored(directory):
+            self._delete_all(claims)
+        return freed_bytes + sum(unused.values())
 
     def _empty_unfinished(self, backup: Backup) -> int:
         """Writes nothing. No backup can build on one that has lost BEGUN before it had COMPLETE."""
@@ -388,48 +408,12 @@ class Repository:
         self._delete_all(own)
         return sum(own.values())
 
-    def _sweep(self, volume: str) -> int:
-        prefix = f"data/{volume}/"
-        names = ((key.removeprefix(prefix), size) for key, size in self.objects.sizes(prefix))
-        sizes = {name: size for name, size in names if re.match(f"{ID_PATTERN}/", name)}
-        unused = set(sizes)
-        seen: set[str] = set()  # ids of backups
-        read: set[Segment] = set()
-        # A new backup may take over from one that is deleted meanwhile, so the list is read again.
-        while new := [backup for backup in self.stored(volume) if backup.backup_id not in seen]:
-            for backup in new:
-                seen.add(backup.backup_id)
-                if DELETING not in backup.files:
-                    unused -= {name for name in unused if name.startswith(backup.backup_id)}
-                    self._keep_used(backup, unused, read)
-        self._delete_all(prefix + name for name in unused)
-        return sum(map(sizes.__getitem__, unused))
-
-    def _keep_used(self, backup: Backup, unused: set[str], read: set[Segment]) -> None:
-        """Takes the objects that the backup has inherited out of `unused`."""
-        if not backup.files & {BEGUN, COMPLETE}:
-            return
-        try:
-            manifest = self.manifest(backup, COMPLETE if COMPLETE in backup.files else BEGUN)
-            segments = set(manifest.segments.values()) - read
-            unused.difference_update(segment.name for segment in segments)
-            for index in in_order(lambda segment: self.index(backup, segment), segments):
-                unused.difference_update(index.pack_blocks)
-            read |= segments
-        except (NotFoundError, CorruptError) as error:
-            now = self.anew(backup)
-            if now == [backup]:
-                self.mark_damaged(backup)
-                raise CorruptError(
-                    f"No space was freed, because it is unknown which objects backup "
-                    f"'{backup.name}' needs. {error.message}",
-                    f"Repair or delete {backup.unique_name}, and repeat this deletion.",
-                ) from None
-            if now and DELETING not in now[0].files:  # it was completed meanwhile
-                self._keep_used(now[0], unused, read)
-
     def _delete_all(self, keys: Iterable[str]) -> None:
-        deque(in_order(self.objects.delete, keys, 16), maxlen=0)
+        rest = iter(keys)
+        while batch := list(islice(rest, BATCH_KEYS_MAX)):
+            with contextlib.suppress(CurveError):  # a proxy may pass only single deletions
+                batch = self.objects.delete_batch(batch)
+            deque(in_order(self.objects.delete, batch, 16), maxlen=0)
 
 
 def claims_prefix(volume: str) -> str:

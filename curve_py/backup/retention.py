@@ -9,19 +9,16 @@ from __future__ import annotations
 import contextlib
 
 from curve_py.backup.claims import Claim, Item, Renew
-from curve_py.backup.documents import Manifest, checksum
+from curve_py.backup.documents import Manifest
+from curve_py.backup.layout import Backup
+from curve_py.backup.links import origin_of
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.parallel import in_order
-from curve_py.backup.repository import Backup, Repository, claims_prefix
+from curve_py.backup.repository import Repository, claims_prefix
 from curve_py.errors import CorruptError
 
-
-def _origin(manifest: Manifest) -> str:
-    """Neither a volume that has taken over the name of a lost one, nor a known copy of the cluster,
-    has the origin of the earlier backups.
-    """
-    volume = f"{manifest.snapshot.volume_uuid} {manifest.snapshot.volume_created_at_ms}"
-    return checksum(f"{manifest.schedule} {volume} {manifest.copied_at_ms}".encode())[:16]
+THOROUGH_RUNS = 32  # one in so many also frees what no expired backup has used
+_CHECKED_AT_EACH_END = 2  # of the claimed backups; each passes both ends in its life
 
 
 class Retention:
@@ -30,7 +27,7 @@ class Retention:
     def __init__(
         self, repository: Repository, newest: Backup, manifest: Manifest, renew: Renew
     ) -> None:
-        self._repository, self._newest, self._origin = repository, newest, _origin(manifest)
+        self._repository, self._newest, self._origin = repository, newest, origin_of(manifest)
         folder = f"{claims_prefix(newest.volume)}{self._origin}/"
         self._claim = Claim(repository, folder, renew, newest.backup_id)
 
@@ -46,21 +43,34 @@ class Retention:
 
     def apply(self, keep: int, notes: ClusterNotes) -> None:
         """Keeps `keep` backups that are complete and not damaged, the new one included."""
-        repository = self._repository
-        backups = repository.stored(self._newest.volume)
-        items, leftovers = [], set()
-        manifests = in_order(repository.readable_manifest, backups)
-        for backup, manifest in zip(backups, manifests, strict=True):
-            name = backup.backup_id
-            if backup.state == "deleting" or self._is_abandoned(backup):
-                leftovers.add(name)
-            elif manifest is None:
+        stored = self._repository.stored(self._newest.volume)
+        leftovers = {b.backup_id for b in stored if b.state == "deleting" or self._is_abandoned(b)}
+        backups = [
+            each
+            for each in stored
+            if each.backup_id not in leftovers
+            and (not each.link or each.link.origin == self._origin)
+        ]
+        claimed = [each for each in backups if self._claim.lists(each.backup_id)]
+        self._claim.expire(
+            self._items(backups, unread=set(claimed[_CHECKED_AT_EACH_END:-_CHECKED_AT_EACH_END])),
+            keep,
+            lambda ids: self._delete({*ids, *leftovers}, notes),
+            dated=lambda: self._items(backups, unread=set()),
+        )
+
+    def _items(self, backups: list[Backup], unread: set[Backup]) -> list[Item]:
+        def item_of(backup: Backup) -> Item | None:
+            if backup in unread:
+                return Item(backup.backup_id, None, backup.is_usable)
+            if (manifest := self._repository.readable_manifest(backup)) is None:
                 if backup.is_complete:
-                    repository.mark_damaged(backup)
-                items.append(Item(name, None, is_usable=False))
-            elif _origin(manifest) == self._origin:
-                items.append(Item(name, manifest.written_at_ms, backup.is_usable))
-        self._claim.expire(items, keep, lambda ids: self._delete({*ids, *leftovers}, notes))
+                    self._repository.mark_damaged(backup)
+                return Item(backup.backup_id, None, is_usable=False)
+            item = Item(backup.backup_id, manifest.written_at_ms, backup.is_usable)
+            return item if origin_of(manifest) == self._origin else None
+
+        return list(filter(None, in_order(item_of, backups)))
 
     def _delete(self, ids: set[str], notes: ClusterNotes) -> set[str]:
         """Returns the ids of those that are spared."""
@@ -69,10 +79,12 @@ class Retention:
             for each in self._repository.stored(self._newest.volume)
             if each.backup_id in ids and (each.state == "deleting" or not each.readers)
         ]
+        # The random part of the id chooses, so the volumes of a policy take different turns.
+        thorough = int(self._newest.backup_id.partition("-")[2], 16) % THOROUGH_RUNS == 0
         with notes.deleting(unmarked) as restored:
             unread = [each for each in unmarked if each.unique_name not in restored]
             # The sweep has marked the backup that is in its way. The deletion stays unfinished
             # until that backup expires too, and must not fail the runs that replace it.
             with contextlib.suppress(CorruptError):
-                self._repository.delete(unread)
+                self._repository.delete(unread, thorough=thorough)
         return ids - {each.backup_id for each in unread}

@@ -11,10 +11,11 @@ from contextlib import closing, suppress
 from curve_py.backup.damage import Flaws, mark_affected
 from curve_py.backup.documents import Frame
 from curve_py.backup.keys import Key
+from curve_py.backup.layout import BEGUN, DAMAGED, Backup
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.reader import BackupReader, data_key_of, runs_of
-from curve_py.backup.repository import BEGUN, DAMAGED, Backup, Repository, check_complete
+from curve_py.backup.repository import Repository, check_complete
 from curve_py.errors import ConflictError, CorruptError, CurveError
 from curve_py.types import BLOCK_BYTES
 

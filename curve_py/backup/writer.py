@@ -27,8 +27,9 @@ from curve_py.backup.documents import (
     Segment,
 )
 from curve_py.backup.keys import Key
+from curve_py.backup.layout import Backup
 from curve_py.backup.parallel import Throttle, in_order
-from curve_py.backup.repository import Backup, Repository
+from curve_py.backup.repository import Repository
 from curve_py.types import BLOCK_BYTES
 
 _THREADS = 6

@@ -21,9 +21,10 @@ from typing import TypeVar
 from curve_py.backup import documents
 from curve_py.backup.documents import Document, Manifest, Segment
 from curve_py.backup.keys import Key
+from curve_py.backup.layout import Backup
 from curve_py.backup.objects import BATCH_KEYS_MAX
 from curve_py.backup.parallel import in_order
-from curve_py.backup.repository import Backup, Repository
+from curve_py.backup.repository import Repository
 from curve_py.errors import CorruptError, InvalidError, NotFoundError
 from curve_py.mirror.documents import Member, RoundDocument, RoundEntry, Site, number_of
 

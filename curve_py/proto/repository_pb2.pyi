@@ -79,7 +79,7 @@ class PutRepositoryRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., create: _Optional[bool] = ..., url: _Optional[str] = ..., secrets: _Optional[_Union[_transfer_pb2.TransferSecrets, _Mapping]] = ..., key: _Optional[str] = ..., pool: _Optional[str] = ..., managed_by: _Optional[str] = ...) -> None: ...
 
 class UseRepositoryRequest(_message.Message):
-    __slots__ = ("header", "name", "url", "action", "key", "continuation", "data")
+    __slots__ = ("header", "name", "url", "action", "key", "continuation", "data", "after")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     URL_FIELD_NUMBER: _ClassVar[int]
@@ -87,6 +87,7 @@ class UseRepositoryRequest(_message.Message):
     KEY_FIELD_NUMBER: _ClassVar[int]
     CONTINUATION_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     url: str
@@ -94,7 +95,8 @@ class UseRepositoryRequest(_message.Message):
     key: str
     continuation: str
     data: bytes
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., url: _Optional[str] = ..., action: _Optional[str] = ..., key: _Optional[str] = ..., continuation: _Optional[str] = ..., data: _Optional[bytes] = ...) -> None: ...
+    after: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., url: _Optional[str] = ..., action: _Optional[str] = ..., key: _Optional[str] = ..., continuation: _Optional[str] = ..., data: _Optional[bytes] = ..., after: _Optional[str] = ...) -> None: ...
 
 class SignedRequest(_message.Message):
     __slots__ = ("url",)

@@ -8,10 +8,11 @@ from functools import partial
 
 from curve_py.backup import chains, metadata
 from curve_py.backup.documents import Description, Manifest, identity_of
+from curve_py.backup.layout import Backup
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.parallel import Throttle
 from curve_py.backup.patience import Patience
-from curve_py.backup.repository import FULL_ERRORS, Backup, Repository
+from curve_py.backup.repository import FULL_ERRORS, Repository
 from curve_py.backup.retention import Retention
 from curve_py.backup.verification import verify
 from curve_py.backup.writer import BackupWriter
@@ -57,10 +58,12 @@ class _ClaimingJob(Job):
         super().__init__(assignment)
         self._cluster = cluster
 
-    def _repository(self) -> Repository:
+    def _repository(self, *, remember_indexes: bool = False) -> Repository:
         target = self._assignment.target
         guard = partial(self._watch.waiting_for, target.url)
-        return Repository(target.url, target.secrets, guard=guard)
+        return Repository(
+            target.url, target.secrets, guard=guard, remember_indexes=remember_indexes
+        )
 
     def _renew(self, request: transfer_pb2.RenewBackupClaimRequest) -> transfer_pb2.BackupClaim:
         request.transfer_id = self._transfer.id
@@ -90,7 +93,7 @@ class BackupJob(_ClaimingJob):
             self.passing |= {ErrorKind.NO_SPACE}
 
     def _attempt(self) -> None:
-        target, repository = self._assignment.target, self._repository()
+        target, repository = self._assignment.target, self._repository(remember_indexes=True)
         call = self._cluster.client.call
         self._copied_at_ms = call("GetClusterInfo", meta_pb2.GetClusterInfoRequest()).copied_at_ms
         described = self._describe()
@@ -99,7 +102,9 @@ class BackupJob(_ClaimingJob):
             for each in self._cluster.snapshots().list(described.name.partition("@")[0])
             if each.volume_id == described.volume_id
         }
-        directory = chains.directory_of(repository, described, family)
+        directory = chains.directory_of(
+            repository, described, family, partial(self._was_backed_up, described)
+        )
         notes = ClusterNotes(repository, call)
         damaged = notes.synchronize(directory)
         bases = {
@@ -154,6 +159,19 @@ class BackupJob(_ClaimingJob):
             self._throttle.admit()
             retention.apply(target.keep, notes)
             notes.synchronize(backup.volume)
+
+    def _was_backed_up(self, snapshot: Description) -> bool:
+        volume = self._volume(snapshot.volume_id)
+        places = self._transfer.url, self._assignment.target.url
+        schedules = *volume.schedules, *volume.policy_schedules
+        return any(each.backed_up_at_ms and each.backup.url in places for each in schedules)
+
+    def _volume(self, volume_id: int) -> meta_pb2.Volume:
+        """An empty one if it is deleted."""
+        volume, request = meta_pb2.Volume(), meta_pb2.GetVolumeRequest(volume_id=volume_id)
+        with contextlib.suppress(NotFoundError):
+            volume = self._cluster.client.call("GetVolume", request)
+        return volume
 
     def _verify(self, notes: ClusterNotes, backup: Backup) -> None:
         """Damage fails the job before its retention, which could delete the last intact backup."""
@@ -231,9 +249,7 @@ class BackupJob(_ClaimingJob):
         call, snapshot_id = self._cluster.client.call, self._transfer.volume_id
         snapshot = call("GetSnapshot", snapshot_pb2.GetSnapshotRequest(snapshot_id=snapshot_id))
         layout = volume_info(call("GetVolume", meta_pb2.GetVolumeRequest(volume_id=snapshot_id)))
-        volume = meta_pb2.Volume()
-        with contextlib.suppress(NotFoundError):
-            volume = call("GetVolume", meta_pb2.GetVolumeRequest(volume_id=snapshot.volume_id))
+        volume = self._volume(snapshot.volume_id)
         return Description(
             name=snapshot.name,
             uuid=snapshot.uuid,

@@ -186,6 +186,12 @@ def test_a_volume_shows_its_node_limits_and_new_backups(page, client, tmp_path):
     expect(card(page, "Backups")).to_contain_text("no backup")
     client.backups().create("saved@night", tmp_path.as_uri())
     expect(page.get_by_role("row", name="saved@night complete")).to_contain_text(tmp_path.as_uri())
+    [stored] = (tmp_path / "backups/saved").iterdir()
+    for number in range(2, 102):
+        shutil.copytree(stored, stored.with_name(f"{number:06}-00000000@copy{number}"))
+    for label, count in (("Refresh", 100), ("Next", 1), ("Previous", 100)):
+        card(page, "Backups").get_by_role("button", name=label).click()
+        expect(card(page, "Backups").locator("tbody tr")).to_have_count(count)
 
 
 def test_markup_in_labels_and_searches_stays_text(page, client):

@@ -179,6 +179,8 @@ def test_a_limited_key_has_only_the_repositories_of_its_pool(cluster, s3, key_fi
     check_loaded(tenant, "again")
     catalog = BackupCatalog("mine", tenant)
     assert catalog.verify("ours@a") == []
+    assert catalog.page().backups
+    assert not catalog.page(after="z/000001-00000000@a").backups
     assert catalog.delete("ours@a") >= MIB
     assert [each.state for each in BackupCatalog("common", viewer).list()] == ["complete"]
 

@@ -271,6 +271,15 @@ def test_backup_and_restore(cluster, api, tmp_path):
         back_up(cluster, api, snapshot, url)
     pages = api.pages("/backups", "backups", volume="kept", limit=1)
     assert sorted(pages) == [["kept@a"], ["kept@b"]]
+    cursor = api("GET /backups", params={"url": url, "limit": 1})["next_cursor"]
+    last = api("GET /backups", params={"url": url, "cursor": cursor})
+    assert ([each["name"] for each in last["backups"]], last["next_cursor"]) == (["kept@b"], None)
+    assert "cursor" in api.refusal("GET /backups", params={"url": f"{url}2", "cursor": cursor})
+    after = cluster.curve("backup", "list", "--from", url, "--limit", "1")["next"]
+    last = cluster.curve("backup", "list", "--from", url, "--after", after)
+    assert ([each["name"] for each in last["backups"]], last["next"]) == (["kept@b"], None)
+    actions = {each["action"] for each in api("GET /events?search=kept@")["events"]}
+    assert actions & {"backup.create", "volume.attach", "volume.detach"} == {"backup.create"}
     restored = api("POST /backups/restore", {"backup": "kept@b", "url": url, "name": "back"})
     with cluster.connect() as client, client.volumes().open("back") as volume:
         assert volume.read(0, len(data)) == data

@@ -96,8 +96,8 @@ export const volumes = (search, health, after, { sort = "id", descending = false
 export const volume = (name) => get(`volumes/${encodeURIComponent(name)}`);
 export const family = (name) => get(`${pathOf(name)}/family`, { limit: LIST_MAX });
 export const usage = (name) => get(`${pathOf(name)}/usage`);
-export const backups = (volume, { url = "", ...s3 } = {}) =>
-  get("backups", { volume, url, limit: LIST_MAX }, { s3 });
+export const backups = (volume, { url = "", ...s3 } = {}, cursor = "") =>
+  get("backups", { volume, url, cursor }, { s3 });
 
 /** @type {(volumeIds: number[]) => Promise<Map<number, Answer>>} */
 export async function conditionsOf(volumeIds) {

@@ -7,15 +7,18 @@ machine. repositories.py chooses the credentials, and no answer holds any. Threa
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 from fastapi import APIRouter, Depends, Header, Query
 from pydantic import Field
 
+from curve_py.backup import layout
 from curve_py.backup.catalog import BackupCatalog, BackupInfo
+from curve_py.backup.documents import checksum
 from curve_py.backup.keys import parse_key
 from curve_py.backup.location import is_name
 from curve_py.backup.named import Call
@@ -50,7 +53,7 @@ from metaserver.features.volumes.rest import NewClone, Volume, volume_of
 
 router = APIRouter(tags=["backups"])
 
-_LISTED_OBJECTS_MAX = 50_000  # two for each backup
+_LISTED_OBJECTS_MAX = 75_000  # three for each backup
 _REPOSITORIES_MAX = 8  # in one list
 _DELETION_SECONDS = 20.0  # a longer deletion goes on after the answer
 
@@ -74,6 +77,9 @@ class SearchedRepository:
 class BackupPage(shapes.Page):
     backups: Sequence[Backup]
     repositories: Sequence[SearchedRepository]
+    next_cursor: Annotated[
+        str | None, Field(description="`cursor` of the next page; null on the last.")
+    ]
 
 
 class NewBackup(shapes.Body):
@@ -130,6 +136,33 @@ class Adoption(shapes.Body):
     unowned: bool = False
 
 
+class _Listed(NamedTuple):
+    place: str
+    describe: Callable[[], Backup]  # blocks
+
+
+class _Cursor(NamedTuple):
+    """Where a page has ended."""
+
+    position: int = 0
+    url: str = ""
+    place: str = ""
+
+    def encode(self) -> str:
+        return f"{self.position}:{checksum(self.url.encode())[:16]}:{self.place}"
+
+    @classmethod
+    def decode(cls, text: str, urls: Sequence[str]) -> _Cursor:
+        if match := re.fullmatch(r"([0-9]{1,18}):\w+:(.+)", text):
+            for url in urls:
+                if (cursor := cls(int(match[1]), url, match[2])).encode() == text:
+                    return cursor
+        raise InvalidError(
+            "The cursor belongs to none of the repositories in this list.",
+            "Give `next_cursor` of the previous page, or begin again without a cursor.",
+        )
+
+
 class _Catalog(BackupCatalog):
     """A catalog that has its own credentials, and reads only the manifests of one page."""
 
@@ -138,14 +171,12 @@ class _Catalog(BackupCatalog):
         self._repository.listed_objects_max = _LISTED_OBJECTS_MAX
         self._notes = ClusterNotes(self._repository, call)
 
-    def readers(self, volume: str) -> Sequence[Callable[[], Backup]]:
-        """Returns for each backup a call that describes it."""
-        backups, url = self._repository.backups(volume), self._repository.reference
+    def listed(self, volume: str, after: str, count: int) -> Sequence[_Listed]:
+        def read(backup: layout.Backup) -> Backup:
+            return shapes.extended(Backup, self._info(backup), url=self._repository.reference)
 
-        def read(index: int) -> Backup:
-            return shapes.extended(Backup, self._info(backups[index]), url=url)
-
-        return [partial(read, index) for index in range(len(backups))]
+        backups = self._repository.page(volume, after, count)
+        return [_Listed(each.place, partial(read, each)) for each in backups]
 
 
 async def _credentials(
@@ -178,23 +209,32 @@ async def list_backups(
     url: Annotated[str, Query(max_length=URL_CHARACTERS_MAX)] = "",
     after: shapes.After = 0,
     limit: shapes.Limit = shapes.PAGE_DEFAULT,
+    cursor: Annotated[
+        str, Query(max_length=512, description="`next_cursor` of the previous page.")
+    ] = "",
 ) -> BackupPage:
     """The backups of one volume or of all, at `url`. Without `url`, it searches the named
     repositories and those of schedules and recent transfers, and reports each that it cannot read.
     """
     if credentials and not url:
         raise InvalidError("S3 credentials are for one repository.", "Name it in `url`.")
+    if cursor and after:
+        raise InvalidError("`cursor` and `after` exclude each other.", "Give only `cursor`.")
     state = await cluster.current_state()
     urls = [url] if url else await repositories.urls_of(state, volume)
+    start = _Cursor.decode(cursor, urls) if cursor else _Cursor()
     errors: dict[str, Error] = {}
 
-    async def search(index: int, where: str) -> Sequence[Callable[[], Backup]]:
+    async def search(index: int, where: str) -> Sequence[_Listed]:
         try:
             if index >= _REPOSITORIES_MAX:
                 message = f"One request searches at most {_REPOSITORIES_MAX} repositories."
                 raise InvalidError(message, "Name this one in `url`.")
+            if where < start.url:
+                return ()
             access = await access_to(cluster, state, where, credentials)
-            return await off_loop(lambda: _Catalog(access).readers(volume))
+            place = start.place if where == start.url else ""
+            return await off_loop(lambda: _Catalog(access).listed(volume, place, after + limit + 1))
         except CurveError as error:
             if url:
                 raise
@@ -202,10 +242,16 @@ async def list_backups(
             return ()
 
     found = await asyncio.gather(*(search(*each) for each in enumerate(urls)))
-    page, following = shapes.page_of([read for each in found for read in each], after, limit)
-    backups = await off_loop(lambda: list(in_order(lambda read: read(), page)))
+    # The order of `urls` changes with each new transfer, and would shift the pages.
+    by_url = sorted(zip(urls, found, strict=True))
+    page, more = shapes.page_of([(u, each) for u, own in by_url for each in own], after, limit)
+    backups = await off_loop(lambda: list(in_order(lambda each: each[1].describe(), page)))
     searched = [SearchedRepository(each, errors.get(each)) for each in urls]
-    return BackupPage(backups, searched, next=following)
+    if more is None:
+        return BackupPage(backups, searched, None, next=None)
+    where, last = page[-1]
+    end = _Cursor(start.position + more, where, last.place)
+    return BackupPage(backups, searched, end.encode(), next=end.position)
 
 
 @router.post("/backups", status_code=202)

@@ -35,7 +35,7 @@ _OF_VIEWERS = {
 _OF_PROVISIONERS = {
     "get": r"curve-repository\.json|(backups|data|mirrors)/.*",
     "list": r"(backups|renamed|data|mirrors|claims/volumes)/.*",
-    "delete": r"(backups|data|mirrors|claims/volumes)/.*",
+    "delete": r"(backups|chains|data|mirrors|claims/volumes)/.*",
     "mark": r"backups/[^/]+/[^/]+/(deleting|damaged|reader-[^/]+)",
 }
 
@@ -77,6 +77,8 @@ class Signer:
                 self._open = dict(list(self._open.items())[-_OPEN_MAX:])
             objects = self._open[repository]
         if request.action != "mark":
-            return objects.signed_url(request.action, request.key, request.continuation)
+            return objects.signed_url(
+                request.action, request.key, request.continuation, request.after
+            )
         await off_loop(lambda: objects.put(request.key, request.data))
         return ""

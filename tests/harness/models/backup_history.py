@@ -70,9 +70,10 @@ class History:
         for each in self.snapshots:
             each.name = each.description.name = f"{volume}@{each.name.partition('@')[2]}"
 
-    def back_up(self, snapshot, repository=None, **options):
+    def back_up(self, snapshot, repository=None, family=None, **options):
+        """`family` has the snapshots that still exist, by default all."""
         repository = repository or self.repository
-        bases = {each.name: each.description.identity for each in self.snapshots}
+        bases = {each.name: each.description.identity for each in family or self.snapshots}
         order = chains.Order(snapshot.description, bases, b"secret", **options)
         directory = chains.directory_of(repository, snapshot.description, bases)
         backup, manifest = chains.begin(repository, order, directory)

@@ -24,9 +24,10 @@ from curve_py.backup.documents import (
     compress,
 )
 from curve_py.backup.keys import create_key_file, new_key, read_key
+from curve_py.backup.layout import COMPLETE
 from curve_py.backup.location import parse_location
 from curve_py.backup.notes import ClusterNotes
-from curve_py.backup.repository import COMPLETE, MARKER, Repository
+from curve_py.backup.repository import MARKER, Repository
 from curve_py.backup.retention import Retention
 from curve_py.errors import (
     BusyError,

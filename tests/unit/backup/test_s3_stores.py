@@ -92,6 +92,18 @@ def test_a_chain_is_written_verified_and_deleted_in_any_order(server, kind):
     assert history.catalog.keeps_versions == (kind != "plain")
 
 
+def test_pages_have_each_backup_once_where_names_begin_alike(server):
+    repository = History(server.url(f"{server.new_bucket()}/a prefix")).repository
+    places = [f"{v}/00000{n}-00000000@s" for v in ("a", "a-b", "a.b", "a0", "b") for n in (1, 2)]
+    for place in places:
+        for file in ("begun.json.zst", "complete.json.zst"):
+            repository.objects.put(f"backups/{place}/{file}", b"")
+    found = repository.page("", "", 1)
+    for _ in places:
+        found += repository.page("", found[-1].place, 1)
+    assert sorted(found) == repository.backups()
+
+
 def test_damage_is_found_and_not_inherited(server):
     history = History(server.url(server.new_bucket()))
     history.back_up(history.snapshot([0, FAR]))

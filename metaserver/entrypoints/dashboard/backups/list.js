@@ -48,8 +48,19 @@ export function Backups({ name = "", repository, children }) {
   const endedAtMs =
     open.length > TASKS_MAX ? 0 : Math.max(0, ...tasks.map((task) => task.ended_at_ms));
   const [click, setClick] = useState(null);
-  const load = () => api.backups(name, repository);
-  const { data, error } = usePoll(load, [endedAtMs, click, name], { once: true });
+  // `cursors` has the API's `cursor` of each page up to the one shown. A new name starts over.
+  const [paging, setPaging] = useState({});
+  const cursors = paging.name === name ? paging.cursors : [""];
+  const cursor = cursors.at(-1);
+  const load = async () => ({ ...(await api.backups(name, repository, cursor)), name, cursor });
+  const { data, error } = usePoll(load, [endedAtMs, click, name, cursor], { once: true });
+  const following = data?.name === name && data.cursor === cursor && data.next_cursor;
+  const turnTo = (cursors) => () => setPaging({ name, cursors });
+  const pages = html`
+    <nav class="row" aria-label="Pages of backups">
+      <button disabled=${!cursor} onClick=${turnTo(cursors.slice(0, -1))}>Previous</button>
+      <button disabled=${!following} onClick=${turnTo([...cursors, following])}>Next</button>
+    </nav>`;
 
   const rows = data?.backups.map((backup) => ({ ...backup, id: backup.url + backup.backup_id }));
   const table = html`
@@ -62,7 +73,7 @@ export function Backups({ name = "", repository, children }) {
       ${open.length > TASKS_MAX && html`<a href="#/tasks">${open.length} backups are unfinished.</a>`}
       ${data?.repositories.map((searched) => html`<${Problem} error=${searched.error} />`)}
       ${error ? html`<${Problem} error=${error} />` : table}
-      ${data?.next && html`<p class="muted"><code>curve backup list</code> shows the rest.</p>`}
+      ${(cursor || data?.next_cursor) && pages}
     <//>`;
 }
 

@@ -9,8 +9,8 @@ from harness.models.backup_history import FAR, History, at_each_step
 
 from curve_py.backup import chains, metadata
 from curve_py.backup.claims import Claim
+from curve_py.backup.layout import COMPLETE
 from curve_py.backup.notes import ClusterNotes
-from curve_py.backup.repository import COMPLETE
 from curve_py.backup.retention import Retention
 from curve_py.errors import BusyError, ConflictError, CorruptError
 from curve_py.features import GUARDS
