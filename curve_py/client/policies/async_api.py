@@ -46,7 +46,7 @@ class AsyncPolicies:
         """Returns the policies by name."""
         return await run_async(self._client, operations.list_policies())
 
-    async def run_async(self, name: str) -> PolicyInfo:
+    async def run(self, name: str) -> PolicyInfo:
         """Begins a run now, and does not wait for it."""
         return await run_async(self._client, operations.run_now(name))
 
