@@ -29,6 +29,7 @@ from chunkserver.scrub_deadline import ScrubDeadline
 from chunkserver.scrub_findings import ScrubFindings
 from chunkserver.store import Store
 from curve_py import clock
+from curve_py.backoff import jittered
 from curve_py.errors import (
     CurveError,
     CurveTimeoutError,
@@ -195,7 +196,7 @@ class Heartbeats:
             await self._pause()
 
     async def _pause(self) -> None:
-        seconds = self._interval_seconds
+        seconds = jittered(self._interval_seconds) if self._complaint else self._interval_seconds
         if clock.monotonic() < self._hurry_until:
             seconds = min(seconds, _HURRIED_INTERVAL_SECONDS)
         self._woken.clear()

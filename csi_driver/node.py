@@ -36,6 +36,7 @@ from csi_driver.settings import CsiSettings
 from csi_driver.shares.node import ShareNode
 from csi_driver.staging import Staging
 from csi_driver.targets import check_only_target, confirm_target
+from curve_py.backoff import jittered
 from curve_py.errors import CurveError, UnavailableError
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
@@ -377,7 +378,7 @@ class Node(NodeServicer):
                 await self._register()
             except (CurveError, CsiError) as error:
                 _log.debug("the node registers later", extra={"error": str(error)})
-                pause = _RETRY_SECONDS
+                pause = jittered(_RETRY_SECONDS)
             await asyncio.sleep(pause)
 
     async def _register(self) -> None:

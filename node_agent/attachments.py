@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
+from curve_py.backoff import Backoff
 from curve_py.client import AsyncCluster, AsyncVolume, AttachMode
 from curve_py.client.core.attachment import DETACH_SECONDS, attach_request
 from curve_py.errors import ConflictError, CurveError, FencedError, NotFoundError
@@ -20,6 +21,7 @@ from node_agent.identity import Identity
 from node_agent.records import Record
 
 _RETRY_SECONDS = 2.0
+_RETRY_SECONDS_MAX = 10.0
 
 
 class Attachments:
@@ -110,6 +112,7 @@ class Attachments:
         if self._is_sweeping:
             return
         self._is_sweeping = True
+        backoff = Backoff(_RETRY_SECONDS, _RETRY_SECONDS_MAX)
         try:
             while self._is_sweep_due:
                 self._is_sweep_due = False
@@ -119,7 +122,7 @@ class Attachments:
                             await self._end_own(volume)
                 except CurveError:
                     self._is_sweep_due = True
-                    await asyncio.sleep(_RETRY_SECONDS)
+                    await asyncio.sleep(backoff.next_seconds())
         finally:
             self._is_sweeping = False
 

@@ -21,6 +21,7 @@ from dataclasses import replace
 from typing import Any
 from weakref import WeakValueDictionary
 
+from curve_py.backoff import Backoff
 from curve_py.client import AsyncCluster, AsyncVolume
 from curve_py.client.core.attachment import Attached
 from curve_py.client.core.calls import Operation, run_async
@@ -434,7 +435,7 @@ class Devices:
         if reason := served.kind.why_lost(served.descriptor):
             self._lose(served, reason)
             return
-        pause = _RETRY_SECONDS
+        backoff = Backoff(_RETRY_SECONDS, _RETRY_SECONDS_MAX)
         while True:
             try:
                 served.volume = await self._attachments.open(
@@ -449,8 +450,7 @@ class Devices:
                     "a volume cannot be opened yet",
                     extra={"volume": record.volume_name, "error": error.message},
                 )
-                await asyncio.sleep(pause)
-                pause = min(pause * 2, _RETRY_SECONDS_MAX)
+                await asyncio.sleep(backoff.next_seconds())
         await _to_its_end(self._go_on(served, served.volume))
 
     async def _fail_all(self, served: Served, reason: str) -> None:

@@ -11,6 +11,7 @@ import contextlib
 import json
 import os
 
+from curve_py.backoff import jittered
 from curve_py.discovery.host_layout import Layout
 from curve_py.errors import CurveError
 from curve_py.host.record import HostRecord
@@ -39,7 +40,7 @@ async def follow_orders(client: AsyncMetaClient, node_id: str) -> None:
         try:
             order = await client.call("TakeHostOrder", request, _CALL_SECONDS)
         except CurveError:  # the metaservers are away or older
-            await asyncio.sleep(_RETRY_SECONDS)
+            await asyncio.sleep(jittered(_RETRY_SECONDS))
             continue
         if order.id:
             finished_id, report = order.id, await asyncio.to_thread(_carry_out, order)

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from curve_py.access.credential import Credential
 from curve_py.access.key import Key
+from curve_py.backoff import jittered
 from curve_py.errors import ConflictError, CurveError, InvalidError, NotFoundError
 from curve_py.files import sync_folder, write_durably
 from curve_py.host_errors import explain
@@ -175,7 +176,7 @@ class Persistence:
                 _log.error("a persistent volume is not attached", extra=extra)
             if isinstance(error, ConflictError | NotFoundError | InvalidError):
                 return
-            await asyncio.sleep(_RETRY_SECONDS)
+            await asyncio.sleep(jittered(_RETRY_SECONDS))
 
     async def _attach_again(self, entry: _Entry) -> None:
         uuid = entry.volume_uuid

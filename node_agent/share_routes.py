@@ -18,6 +18,7 @@ import time
 from google.protobuf.message import DecodeError
 
 from curve_py.addresses import source_address
+from curve_py.backoff import jittered
 from curve_py.errors import CurveError, CurveTimeoutError, NotFoundError, UnsupportedError
 from curve_py.host_errors import explain
 from curve_py.proto import agent_pb2
@@ -138,7 +139,7 @@ class ShareRoutes:
             async with self._news:
                 self._news.notify_all()
             if self._failure is not None:
-                await asyncio.sleep(_RETRY_SECONDS)
+                await asyncio.sleep(jittered(_RETRY_SECONDS))
 
     async def _address(self) -> str:
         if self._settings.share_address is not None:

@@ -19,6 +19,7 @@ from csi_driver.share_server.parts import Parts, first_of
 from csi_driver.share_server.paths import SharePaths
 from csi_driver.share_server.record import ShareRecord
 from csi_driver.share_server.share import Share
+from curve_py.backoff import jittered
 from curve_py.errors import CurveError
 from curve_py.proto import share_pb2 as pb
 from curve_py.version import VERSION
@@ -118,7 +119,7 @@ class Shares:
                 if not problem:
                     _log.warning("no heartbeat; shares stay served", extra={"error": str(error)})
                 problem = str(error)
-                await asyncio.sleep(_RETRY_SECONDS)
+                await asyncio.sleep(jittered(_RETRY_SECONDS))
             await asyncio.sleep(_GATHER_SECONDS)
 
     async def _watch_interfaces(self) -> None:

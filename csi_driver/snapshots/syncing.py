@@ -12,6 +12,7 @@ from collections.abc import Collection
 from csi_driver.devices import Devices, number_of
 from csi_driver.failures import CsiError
 from csi_driver.mounter.client import Mounter
+from curve_py.backoff import jittered
 from curve_py.errors import CurveError, UnsupportedError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
@@ -30,7 +31,7 @@ async def follow_sync_orders(
         try:
             orders = await client.call("TakeSyncOrders", request)
         except CurveError as error:
-            await asyncio.sleep(30 if isinstance(error, UnsupportedError) else 1)
+            await asyncio.sleep(jittered(30 if isinstance(error, UnsupportedError) else 1))
             continue
         try:
             async with asyncio.timeout(_SYNC_SECONDS):

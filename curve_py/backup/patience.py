@@ -8,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TypeVar
 
+from curve_py.backoff import Backoff
 from curve_py.errors import CurveError, ErrorKind
 
 Result = TypeVar("Result")
@@ -33,7 +34,8 @@ class Patience:
     _told: set[str] = field(default_factory=set)
 
     def __call__(self, request: Callable[[], Result]) -> Result:
-        deadline, pause = time.monotonic() + PATIENCE_SECONDS, _PAUSE_SECONDS_MIN
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        backoff = Backoff(_PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX)
         while True:
             try:
                 return request()
@@ -43,6 +45,5 @@ class Patience:
                 if error.message not in self._told:
                     self._told.add(error.message)
                     self.tell(f"{error.message} Trying again for {PATIENCE_SECONDS / 60:g} min.")
-                if self.stopped.wait(pause):
+                if self.stopped.wait(backoff.next_seconds()):
                     raise
-            pause = min(2 * pause, _PAUSE_SECONDS_MAX)

@@ -13,6 +13,7 @@ import itertools
 import logging
 import time
 
+from curve_py.backoff import jittered
 from curve_py.client.core.native import VolumeNode
 from curve_py.errors import CurveError, ExistsError, InvalidError, UnsupportedError
 from curve_py.gateway.served_export import ServedExport
@@ -93,7 +94,7 @@ class Gateway:
             if is_replaced or isinstance(error, InvalidError):
                 raise
             self._complain(error)
-            await asyncio.sleep(_RETRY_SECONDS)
+            await asyncio.sleep(jittered(_RETRY_SECONDS))
             return
         if self._quiet_until:
             _log.info("the metaservers take heartbeats")

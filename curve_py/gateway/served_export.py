@@ -14,6 +14,7 @@ import logging
 import time
 from collections.abc import Mapping
 
+from curve_py.backoff import jittered
 from curve_py.client.core.attachment import Attached, attach, attach_request
 from curve_py.client.core.calls import run_async
 from curve_py.client.core.full_pool import FullPoolWatch
@@ -119,7 +120,7 @@ class ServedExport:
                 if not isinstance(error, FencedError):  # the next heartbeat explains a fence
                     self._note_failure(str(error))
             self._close_volume()
-            await asyncio.sleep(_RETRY_SECONDS)
+            await asyncio.sleep(jittered(_RETRY_SECONDS))
 
     async def _attach(self) -> Attached:
         """Waits through an outage of the cluster, which another gateway would meet as well."""

@@ -9,6 +9,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from typing import Any
 
+from curve_py.backoff import Backoff
 from curve_py.backup.parallel import Throttle
 from curve_py.errors import CurveError, ErrorKind, InternalError
 from curve_py.host_errors import explain
@@ -75,14 +76,13 @@ class Job(ABC):
         self._update(**_NO_ERROR, **fields)
 
     def _run(self) -> None:
-        pause = _PAUSE_SECONDS_MIN
+        backoff = Backoff(_PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX)
         while not self._throttle.stopped.is_set():
             with self._reporting_errors():
                 self._attempt()
                 self._advance(ended=True)
                 self._throttle.stopped.set()
-            self._throttle.stopped.wait(pause)
-            pause = min(2 * pause, _PAUSE_SECONDS_MAX)
+            self._throttle.stopped.wait(backoff.next_seconds())
         self._dismissed.wait()  # until then, the leader may not have committed the result
         with self._reporting_errors():
             self._close()

@@ -15,6 +15,7 @@ import threading
 import time
 from collections.abc import Callable
 
+from curve_py.backoff import jittered
 from curve_py.errors import CurveError
 from curve_py.jobs.job import Job
 from curve_py.jobs.loader import LoadJob
@@ -59,7 +60,7 @@ class JobRunner:
                     if error.message != self.problem:
                         _log.info("no answer from the metaservers", extra={"error": str(error)})
                     self.problem = error.message
-                    stop.wait(_RETRY_SECONDS)
+                    stop.wait(jittered(_RETRY_SECONDS))
                 if self._jobs:
                     busy_at = time.monotonic()
         finally:

@@ -15,6 +15,7 @@ _CLIENT_PING_MS_MIN = 5_000
 # A call waits so long for a host that does not answer before it tries the next metaserver. It
 # leaves time for one lost SYN, which the kernel repeats after a second.
 _CONNECT_MS = 1_500
+_PENDING_CALLS_MAX = 50_000
 
 
 def _pings(interval_ms: int, timeout_ms: int) -> Options:
@@ -35,6 +36,11 @@ SERVER_OPTIONS: Options = (
     *_pings(2 * _CLIENT_PING_MS, 10_000),
     ("grpc.http2.min_ping_interval_without_data_ms", _CLIENT_PING_MS_MIN),
     ("grpc.so_reuseport", 0),
+    # By default, gRPC cancels calls at random once 1,000 wait, and their clients leave the leader.
+    ("grpc.server.max_pending_requests", _PENDING_CALLS_MAX),
+    ("grpc.server.max_pending_requests_hard_limit", _PENDING_CALLS_MAX),
+    # It also cancels a watch that has waited for 30 s, which then only joins the queue again.
+    ("grpc.server_max_unrequested_time_in_server", 600),
 )
 
 

@@ -2,7 +2,7 @@
 
 Invariants: no handler runs before its caller is verified and admitted, except those that the
 gatekeeper lists as unsigned; a stream sends a message only while its caller would still be
-admitted. Thread: the asyncio loop.
+admitted; no handler starts after its deadline. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.errors import (
     CurveError,
+    CurveTimeoutError,
     ForbiddenError,
     InternalError,
     UnauthenticatedError,
@@ -26,12 +27,14 @@ from curve_py.errors import (
 )
 from curve_py.host_errors import explain, host_error
 from curve_py.service.auth import KEY_SERVER, Gatekeeper, Verifier, WrongServerError, key_name
+from curve_py.service.call_queue import CallQueue
 from curve_py.service.callers import KEY_ACTOR, UNSIGNED, Caller, actor_of, caller
 from curve_py.service.relay import Relays
 from curve_py.service.rpc_errors import abort
 from curve_py.service.rpc_metrics import RpcMetrics
 
 _log = logging.getLogger(__name__)
+ECHO_BODY = b"\0echo"  # no request begins with a zero
 _USE_A_KEY = "Use a key from `curve key create`, and a version of Curve after 0.1.0."
 
 
@@ -45,6 +48,7 @@ class Admission:
         self._relays = relays
         self._gatekeeper = gatekeeper
         self._verifier = Verifier(credential, gatekeeper)
+        self.queue = CallQueue() if gatekeeper else None  # only metaservers have many callers
 
     def authenticate(self, method: str, body: bytes, context: Any) -> Callable[[Any], None]:
         """Sets `caller`, and returns the check of the parsed request. Both raise CurveError."""
@@ -127,9 +131,11 @@ class GuardInterceptor(grpc.aio.ServerInterceptor):
 
     def _guard(self, method: str, handler: Any) -> Any:
         async def run(body: bytes, context: Any) -> Any:
+            if body == ECHO_BODY:
+                await abort(context, UnsupportedError("An echo has no answer."))
             began = clock.monotonic()
             try:
-                request, _ = self._admit(method, handler, body, context)
+                request, _ = await self._admit(method, handler, body, context)
                 response = await handler.unary_unary(request, context)
             except Exception as error:
                 await self._fail(method, error, clock.monotonic() - began, context)
@@ -141,7 +147,7 @@ class GuardInterceptor(grpc.aio.ServerInterceptor):
     def _guard_stream(self, method: str, handler: Any) -> Any:
         async def run(body: bytes, context: Any) -> Any:
             try:
-                request, authorize = self._admit(method, handler, body, context)
+                request, authorize = await self._admit(method, handler, body, context)
                 async for response in handler.unary_stream(request, context):
                     authorize(request)
                     yield response
@@ -166,17 +172,29 @@ class GuardInterceptor(grpc.aio.ServerInterceptor):
             self._admission.report(method, failure)
         await abort(context, failure)
 
-    def _admit(
+    async def _admit(
         self, method: str, handler: Any, body: bytes, context: Any
     ) -> tuple[Any, Callable[[Any], None]]:
         admission = self._admission
         authorize = admission.authenticate(method, body, context) if admission else lambda _: None
+        seconds_left = _check_deadline(context)
+        if admission and admission.queue:
+            await admission.queue.wait(method, seconds_left, is_stream=handler.response_streaming)
+            _check_deadline(context)
         try:
             request = handler.request_deserializer(body)
         except Exception:
             raise UnsupportedError(f"The request to {method} cannot be parsed.") from None
         authorize(request)
         return request, authorize
+
+
+def _check_deadline(context: Any) -> float | None:
+    """Returns the seconds that are left. gRPC cancels an expired call only some turns later."""
+    seconds: float | None = context.time_remaining()
+    if seconds is not None and seconds <= 0:
+        raise CurveTimeoutError("The call expired before the server could begin it.")
+    return seconds
 
 
 def _for_caller(method: str, error: Exception) -> CurveError:

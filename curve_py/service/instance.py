@@ -20,6 +20,7 @@ import socket
 from enum import StrEnum
 from pathlib import Path
 
+from curve_py.backoff import jittered
 from curve_py.errors import CurveError
 from curve_py.files import write_durably
 from curve_py.proto import common_pb2 as pb
@@ -122,7 +123,7 @@ class Instance:
             try:
                 answer = await client.call("HoldName", HoldNameRequest(), _CALL_SECONDS)
             except CurveError:  # the metaservers are away or older; other calls report that
-                await asyncio.sleep(3 * _RETRY_SECONDS)
+                await asyncio.sleep(jittered(3 * _RETRY_SECONDS))
             else:
                 await self._take(answer)
                 await asyncio.sleep(answer.again_ms / 1000)

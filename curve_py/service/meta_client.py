@@ -18,6 +18,7 @@ import grpc
 
 from curve_py import clock
 from curve_py.access.credential import Credential
+from curve_py.backoff import Backoff
 from curve_py.errors import (
     BusyError,
     ClosedError,
@@ -41,6 +42,7 @@ from curve_py.proto import (
 )
 from curve_py.proto.common_pb2 import ServiceInstance
 from curve_py.proto.membership_pb2 import GetMemberViewRequest
+from curve_py.proto.meta_pb2 import GetClusterInfoRequest
 from curve_py.service.channel import AsyncSignedChannel, SignedChannel
 from curve_py.service.known_metaservers import KnownMetaservers, known_metaservers
 from curve_py.service.rpc_errors import from_rpc_error
@@ -54,6 +56,8 @@ HEALTH_SECONDS = 15.0  # for GetHealth, which waits for heartbeats, elections an
 _REFRESH_TRY_SECONDS = 1.0
 _PAUSE_SECONDS = 0.05
 _PAUSE_SECONDS_MAX = 0.5
+_BUSY_PAUSE_SECONDS_MAX = 1.0
+_SEARCH_SECONDS = 10.0
 # Calls that take as long as disks take, or as somebody wants: as long as the connection lives.
 # Keepalive ends it when the server is stopped.
 _LONG_TRY_SECONDS = 24 * 3600.0
@@ -144,6 +148,8 @@ class _Route:
 
     def failed(self, address: str, error: CurveError) -> bool:
         """Turns to another server. True: it is a hint worth following at once."""
+        if isinstance(error, BusyError):  # no other server could help
+            return False
         hint = getattr(error, "leader_address", "")
         if hint and hint != address:
             self.current = hint
@@ -169,7 +175,8 @@ class _Attempts:
         self._try_seconds = _SLOW_TRY_SECONDS if method in _SLOW_METHODS else _TRY_SECONDS
         self._try_seconds_min = HEALTH_SECONDS if method == "GetHealth" else 0.001
         self._began = 0.0
-        self._pause = _PAUSE_SECONDS
+        self._backoff = Backoff(_PAUSE_SECONDS, _PAUSE_SECONDS_MAX, factor=1.5)
+        self._busy_backoff = Backoff(2 * _PAUSE_SECONDS, _BUSY_PAUSE_SECONDS_MAX)
         self._hints = 0
         self._unfinished: CurveTimeoutError | None = None
         self._asked: set[str] = set()
@@ -190,7 +197,7 @@ class _Attempts:
             error, NotLeaderError | UnavailableError | BusyError | CurveTimeoutError
         ):
             raise error
-        hinted = self._route.failed(address, error) if not isinstance(error, BusyError) else False
+        hinted = self._route.failed(address, error)
         self._asked.add(address)
         if refused:
             self._refusals[address] = error
@@ -207,16 +214,16 @@ class _Attempts:
         if left <= 0:
             if self._unfinished is not None:
                 raise self._unfinished
+            remedy = error.remedy if isinstance(error, BusyError) else connect_remedy(error.message)
             raise UnavailableError(
                 f"No metaserver served the request within {self._timeout:g} s: {error.message}",
-                connect_remedy(error.message) or "Check that a majority of the metaservers runs.",
+                remedy or "Check that a majority of the metaservers runs.",
             )
         self._hints += 1
         if hinted and self._hints <= 3:
             return 0.0
-        pause = min(self._pause, left)
-        self._pause = min(self._pause * 1.5, _PAUSE_SECONDS_MAX)
-        return pause
+        backoff = self._busy_backoff if isinstance(error, BusyError) else self._backoff
+        return min(backoff.next_seconds(), left)
 
     def _most_refuse(self) -> bool:
         """And each was asked: there is no leader that would not."""
@@ -367,6 +374,8 @@ class AsyncMetaClient:
         self.instance: ServiceInstance | None = None  # of a service (instance.py)
         self._channels: dict[str, tuple[AsyncSignedChannel, Any]] = {}
         self._refreshing: asyncio.Task[None] | None = None
+        self._has_lost_leader = False  # as a stream has found
+        self._searching = asyncio.Lock()
         with contextlib.suppress(RuntimeError):  # without a loop, the first call starts it
             self._start_refreshing()
 
@@ -414,6 +423,7 @@ class AsyncMetaClient:
 
         Raises CurveError when it breaks: start anew.
         """
+        await self._find_lost_leader()
         address = self._route.current
         call = getattr(self._stub(address), method)(_with_header(request))
         try:
@@ -422,9 +432,18 @@ class AsyncMetaClient:
         except grpc.RpcError as error:
             translated = from_rpc_error(error, address)
             self._route.failed(address, translated)
+            self._has_lost_leader |= isinstance(translated, NotLeaderError | UnavailableError)
             raise translated from None
         finally:
             call.cancel()
+
+    async def _find_lost_leader(self) -> None:
+        """One call searches for all streams, which would otherwise each try every metaserver."""
+        async with self._searching:
+            if self._has_lost_leader:
+                with contextlib.suppress(CurveError):  # the stream will meet the same error
+                    await self.call("GetClusterInfo", GetClusterInfoRequest(), _SEARCH_SECONDS)
+                self._has_lost_leader = False
 
     async def close(self) -> None:
         refreshing, self._refreshing = self._refreshing, None

@@ -4,6 +4,7 @@ whoever may open it. Thread: the asyncio loop.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import errno
 import os
@@ -20,10 +21,11 @@ from curve_py.errors import ConfigError, ConflictError, CurveError
 from curve_py.host_errors import quoted_host_error
 from curve_py.service.acceptor import Acceptor, OwnCertificates, bound_socket
 from curve_py.service.auth import Gatekeeper
+from curve_py.service.call_queue import URGENT_METHODS
 from curve_py.service.callers import Caller
 from curve_py.service.channel import MESSAGE_BYTES_MAX
 from curve_py.service.connection_options import SERVER_OPTIONS
-from curve_py.service.guard import Admission, GuardInterceptor
+from curve_py.service.guard import ECHO_BODY, Admission, GuardInterceptor
 from curve_py.service.relay import Relays
 from curve_py.service.rpc_metrics import RpcMetrics
 from curve_py.volume_map import split_address
@@ -47,8 +49,10 @@ class Server:
     ) -> None:
         self._relays = Relays()
         self._acceptors: list[Acceptor] = []
+        self._own_channel: Any = None
         self._certificates = OwnCertificates(credential, "h2") if credential else None
         admission = Admission(credential, self._relays, gatekeeper) if credential else None
+        self._queue = admission.queue if admission else None
         self._grpc: Any = grpc.aio.server(
             interceptors=[GuardInterceptor(admission, metrics)],
             options=(
@@ -58,8 +62,18 @@ class Server:
             ),
         )
         self.add_generic_rpc_handlers = self._grpc.add_generic_rpc_handlers
-        self.add_registered_method_handlers = self._grpc.add_registered_method_handlers
         self.add_insecure_port = self._grpc.add_insecure_port
+
+    def add_registered_method_handlers(self, service: str, handlers: dict[str, Any]) -> None:
+        """gRPC keeps a queue for each registered method, and visits all queues for every call. A
+        metaserver's ordinary calls therefore share the queue of the generic handlers.
+        """
+        own = {
+            name: handler
+            for name, handler in handlers.items()
+            if not self._queue or name in URGENT_METHODS or handler.response_streaming
+        }
+        self._grpc.add_registered_method_handlers(service, own)
 
     def add_listener(self, listener: sockets.socket) -> None:
         """Raises ConfigError, HostError."""
@@ -74,6 +88,17 @@ class Server:
         """One for each open connection without TLS that has made an authenticated call."""
         return self._relays.plain_callers()
 
+    async def echo(self) -> None:
+        """Returns once gRPC has delivered a call through the busiest queue of heartbeats."""
+        method = (self._queue and self._queue.take_busiest()) or "/curve.v1.MetaService/Heartbeat"
+        if self._own_channel is None:
+            options = (("grpc.enable_http_proxy", 0), ("grpc.http2.bdp_probe", 0))
+            self._own_channel = grpc.aio.insecure_channel(self._relays.target, options)
+        with contextlib.suppress(grpc.RpcError):
+            await self._own_channel.unary_unary(method)(ECHO_BODY)
+        if (task := asyncio.current_task()) and task.cancelling():
+            raise asyncio.CancelledError  # gRPC swallows one that arrives together with the answer
+
     async def start(self) -> None:
         await self._grpc.start()
         for acceptor in self._acceptors:
@@ -83,6 +108,8 @@ class Server:
         """Calls that are under way have `grace` seconds to end."""
         for acceptor in self._acceptors:
             await acceptor.close()
+        if self._own_channel is not None:
+            await self._own_channel.close(None)
         try:
             await self._grpc.stop(grace)
         finally:

@@ -76,9 +76,11 @@ class Changes:
     volumes: set[int] = field(default_factory=set)
     topology: bool = False  # cluster, chunkservers, pools or copysets
     moves: bool = False
+    transfers: set[int] = field(default_factory=set)
 
     def take(self) -> Changes:
-        taken = Changes(self.volumes, self.topology, self.moves)
+        taken = Changes(self.volumes, self.topology, self.moves, self.transfers)
+        self.transfers = set()
         self.volumes, self.topology, self.moves = set(), False, False
         return taken
 
@@ -431,6 +433,7 @@ class MetaState:
 
     def put_transfer(self, transfer: Transfer) -> None:
         self.transfers.put(transfer)
+        self.changes.transfers.add(transfer.transfer_id)
         self.changes.volumes.add(transfer.volume_id)
         self.next_version()
 

@@ -146,6 +146,7 @@ def basic_duties(replicator: Replicator, gateway: ChunkserverGateway, health: He
     peers, pruning = Peers(replicator, gateway, health), Pruning(replicator, gateway, health)
     deletions = Deletions(replicator, gateway, health, pruning)
     return [
+        health.attention.run,
         health.listening.run,
         peers.be_reached,
         peers.keep_peers,
@@ -225,7 +226,7 @@ def assemble(
         gateways.supervise,
         taker.abort_abandoned,
         *clones.all(),
-        Schedules(replicator, taker).run,
+        Schedules(replicator, taker, health.attention).run,
         policies.run,
         ImageCopies(meta, taker, ClientImageCopier(staying, credential)).run,
         workers.supervise,

@@ -191,6 +191,7 @@ async def serve(
         http.app
     )
     server = make_server(credential, registry, gatekeeper)
+    parts.metaserver.health.attention.echo = server.echo
     auditing = asyncio.create_task(gatekeeper.run())
     try:
         replicator.start()

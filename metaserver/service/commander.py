@@ -12,6 +12,7 @@ import math
 from collections.abc import Awaitable, Callable
 from functools import partial
 
+from curve_py.backoff import jittered
 from curve_py.errors import NoSpaceError
 from metaserver.domain.fencing import in_parts
 from metaserver.domain.ports import ChunkserverGateway, CopysetOutcome, UnreachableError
@@ -137,7 +138,9 @@ async def order(
             )
         fruitless = 0 if round_.pending < before else fruitless + 1
         pause = min(pause * 2, _PAUSE_SECONDS_MAX) if fruitless else _PAUSE_SECONDS
-        await asyncio.sleep(pause)
+        await asyncio.sleep(
+            pause / 2 + jittered(pause)
+        )  # never less, since callers count the rounds
     return round_.pending == 0
 
 

@@ -18,6 +18,7 @@ from curve_py.proto.meta_pb2 import ScrubFindings
 from metaserver.domain.health_view import StoreState
 from metaserver.features.chunkservers.records import Silence
 from metaserver.features.pools.records import Copyset
+from metaserver.service.attention import Attention, Lapses
 from metaserver.service.listening import Listening
 from metaserver.service.stalls import Stalls
 from metaserver.service.sync_orders import SyncOrders
@@ -96,6 +97,7 @@ class Heard:
     disk_faults: Mapping[bytes, tuple[float, pb.DiskFault]] = field(default_factory=dict)
     lagging: Set[tuple[bytes, int]] = frozenset()  # by store and copyset: it does not follow
     joined_at: Mapping[bytes, float] = field(default_factory=dict)  # stores newer than `since`
+    lapses: Lapses = field(default_factory=Lapses)
 
     def disk_fault(self, store_id: bytes) -> pb.DiskFault | None:
         """It expires, because a chunkserver that has fallen silent will reopen nothing."""
@@ -104,11 +106,10 @@ class Heard:
         return fault if fault and (is_fresh or fault.given_up) else None
 
     def unheard_seconds(self, store_id: bytes) -> float:
-        """By this metaserver, since it leads."""
+        """By this metaserver, since it leads, and while it was able to hear."""
         heartbeat = self.heartbeats.get(store_id)
-        if heartbeat is None:
-            return self.now - self.joined_at.get(store_id, self.since)
-        return self.now - heartbeat.received_at
+        since = heartbeat.received_at if heartbeat else self.joined_at.get(store_id, self.since)
+        return self.lapses.attentive_seconds(since, self.now)
 
     def silent_seconds(self, store_id: bytes) -> float:
         """With what earlier leaders have counted."""
@@ -129,12 +130,13 @@ class Heard:
             return StoreState.FAILED if fault.given_up else StoreState.DOWN
         if silent > DOWN_AFTER_SECONDS:
             return StoreState.DOWN
-        return StoreState.UP if heartbeat else StoreState.UNKNOWN
+        is_fresh = heartbeat is not None and self.now - heartbeat.received_at <= DOWN_AFTER_SECONDS
+        return StoreState.UP if is_fresh else StoreState.UNKNOWN
 
     def is_deaf(self, store_id: bytes) -> bool:
         """It is heard, and takes no orders."""
-        since = self.unanswered.get(store_id, self.now)
-        return self.now - since > DEAF_AFTER_SECONDS and self.state_of(store_id) is StoreState.UP
+        seconds = self.lapses.attentive_seconds(self.unanswered.get(store_id, self.now), self.now)
+        return seconds > DEAF_AFTER_SECONDS and self.state_of(store_id) is StoreState.UP
 
     def leader_of(self, copyset_id: int) -> tuple[int, bytes] | None:
         """(term, store) as reported, of a store that is up and has not said otherwise since."""
@@ -198,7 +200,8 @@ class Health:
         """
         self._gone_after_seconds = gone_after_seconds
         self._on_news = on_news
-        self.listening = Listening()
+        self.attention = Attention()
+        self.listening = Listening(attention=self.attention)
         self._heartbeats: dict[bytes, Heartbeat] = {}
         self._leaders: dict[int, tuple[int, bytes]] = {}
         self._since = clock.monotonic()
@@ -434,6 +437,7 @@ class Health:
             self._disk_faults,
             self.lagging,
             joined_at=self._joined_at,
+            lapses=self.attention.lapses,
         )
 
 

@@ -172,11 +172,17 @@ class Instances:
             for process in (claims.holder, *(rival for rival, _ in claims.rivals.values()))
             if process
         ]
+        calls += stores
         seconds = self._patience_seconds(Name(Service.AGENT, "")) + _RESTART_SECONDS
         since = clock.monotonic() - seconds
-        heard = {node for node, heard_at in (*calls, *stores) if heard_at > since}
-        listened = min(self._listening.silent_seconds(), self._hearing.silent_seconds())
-        return {node: node in heard for node in nodes if node in heard or listened >= seconds}
+        heard = {node for node, heard_at in calls if heard_at > since}
+        listened = min(self._listening.silent_seconds(-math.inf), self._hearing.silent_seconds())
+        unsure = {n for n, at in calls if self._listening.silent_seconds(at) < seconds}
+        return {
+            node: node in heard
+            for node in nodes
+            if node in heard or (listened >= seconds and node not in unsure)
+        }
 
     def _may_hold(
         self, name: Name, claims: _Claims, process: _Process, standing: pb.Standing

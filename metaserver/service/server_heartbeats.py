@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 from curve_py import clock
+from metaserver.service.attention import Attention
 from metaserver.service.listening import Listening
 
 FORGET_SECONDS = 600.0
@@ -33,7 +34,8 @@ Beat = TypeVar("Beat", bound=Heartbeat)
 
 
 class ServerHeartbeats(Generic[Beat]):
-    def __init__(self, failover_seconds: float) -> None:
+    def __init__(self, failover_seconds: float, attention: Attention | None = None) -> None:
+        self._attention = attention
         self.failover_seconds = failover_seconds
         self.reset()
 
@@ -41,7 +43,7 @@ class ServerHeartbeats(Generic[Beat]):
         """At the start of a leadership."""
         self.servers: dict[str, Beat] = {}
         self._failed_at: dict[int, dict[str, float]] = {}  # by volume and server
-        self._listening = Listening(_STALL_SECONDS)
+        self._listening = Listening(_STALL_SECONDS, self._attention)
 
     def begin_pass(self) -> None:
         self._listening.tick()
@@ -79,7 +81,7 @@ class ServerHeartbeats(Generic[Beat]):
         return self._listening.silent_seconds(heard_at) >= self.failover_seconds
 
     def has_listened_enough(self) -> bool:
-        return self._is_silent(None)
+        return self._listening.silent_seconds() >= self.failover_seconds
 
     def failed_servers(self, volume_id: int) -> list[str]:
         oldest = clock.monotonic() - _FAILED_SECONDS

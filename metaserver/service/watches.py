@@ -46,6 +46,7 @@ class Watches:
         self._of_volume, self._of_all, self._of_servers = Waiters(), Waiters(), Waiters()
         self._news_pause: asyncio.TimerHandle | None = None
         self._has_news = False  # that came during the pause
+        self._collectors: dict[Callable[[Changes], None], None] = {}
 
     def volume(self, volume_id: int) -> contextlib.AbstractContextManager[asyncio.Event]:
         """An event that is set when the volume, the topology or the leadership changes."""
@@ -68,7 +69,18 @@ class Watches:
                 await changed.wait()
                 changed.clear()
 
+    @contextlib.contextmanager
+    def collecting(self, collect: Callable[[Changes], None]) -> Iterator[None]:
+        """Tells a duty what has changed, so that its passes need not visit every record."""
+        self._collectors[collect] = None
+        try:
+            yield
+        finally:
+            del self._collectors[collect]
+
     def notify(self, changes: Changes) -> None:
+        for collect in self._collectors:
+            collect(changes)
         if changes.topology:
             self.notify_all()
             return

@@ -14,7 +14,9 @@ import logging
 import threading
 from collections.abc import Callable, Sequence
 
+from curve_py import clock
 from curve_py.access.credential import Credential
+from curve_py.backoff import Backoff
 from curve_py.client.core.attachment import Attached, native_map
 from curve_py.errors import (
     CurveError,
@@ -29,6 +31,7 @@ from curve_py.service.meta_client import AsyncMetaClient, MetaClient
 _log = logging.getLogger(__name__)
 _RETRY_SECONDS = 0.2
 _RETRY_SECONDS_MAX = 2.0
+_STABLE_SECONDS = 30.0  # a stream that has lasted so long was served, even if it had no event
 
 OnMap = Callable[[bytes], None]  # receives an encoded map
 OnLost = Callable[[str], None]  # receives the reason
@@ -44,9 +47,11 @@ class _Watch:
         self._on_map, self._on_lost = on_map, on_lost
         self._known_version = attachment.map_version
         self._known_generation = attachment.ticket_generation
-        self._pause_seconds = _RETRY_SECONDS
+        self._backoff = Backoff(_RETRY_SECONDS, _RETRY_SECONDS_MAX)
+        self._opened_at = 0.0
 
     def request(self) -> pb.WatchVolumeMapRequest:
+        self._opened_at = clock.monotonic()
         return pb.WatchVolumeMapRequest(
             volume_id=self._attachment.volume_id,
             attachment_id=self._attachment.attachment_id,
@@ -63,7 +68,7 @@ class _Watch:
         elif offered > (self._known_version, self._known_generation):
             self._on_map(native_map(event.map))
             self._known_version, self._known_generation = offered
-        self._pause_seconds = _RETRY_SECONDS
+        self._backoff.reset()
 
     def take_error(self, error: CurveError) -> None:
         if isinstance(error, FencedError | NotFoundError):
@@ -78,9 +83,9 @@ class _Watch:
             _log.debug("the map is watched anew", extra={"error": str(error)})
 
     def next_pause_seconds(self) -> float:
-        pause = self._pause_seconds
-        self._pause_seconds = min(pause * 2, _RETRY_SECONDS_MAX)
-        return pause
+        if clock.monotonic() > self._opened_at + _STABLE_SECONDS:
+            self._backoff.reset()
+        return self._backoff.next_seconds()
 
     def _lose(self, reason: str) -> None:
         self.is_lost = True

@@ -149,5 +149,5 @@ def _not_up(store: pb.Chunkserver, survey: Survey) -> Finding:
             return about(store, "chunkserver_gone", predicate, *when_silent)
         case pb.CHUNKSERVER_STATE_DOWN:
             return about(store, "chunkserver_down", "is down", *when_silent)
-    predicate = "has not reported to the new leader of the metaservers yet"
+    predicate = "has not been heard yet by the leading metaserver, which is new or overloaded"
     return about(store, "chunkserver_unknown", predicate, do(wait("five seconds")))

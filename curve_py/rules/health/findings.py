@@ -118,7 +118,7 @@ CODES: dict[str, tuple[Severity, str]] = {
     "chunkserver_maintenance": (_WARN, "A chunkserver is in maintenance, and may be stopped."),
     "chunkserver_unknown": (
         _WARN,
-        "A new leader of the metaservers has not heard a chunkserver yet. For these few seconds, "
+        "A new or overloaded leader has not heard a chunkserver yet. For these few seconds, "
         "copysets are not judged.",
     ),
     "store_reverted": (_WARN, "A store came back in an earlier state, and is being rebuilt."),

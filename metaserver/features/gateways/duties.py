@@ -52,7 +52,7 @@ class Gateways:
     """One per process; `supervise` is a duty of the leader."""
 
     def __init__(self, metaserver: Metaserver, failover_seconds: float) -> None:
-        self.heartbeats = GatewayHeartbeats(failover_seconds)
+        self.heartbeats = GatewayHeartbeats(failover_seconds, metaserver.health.attention)
         self._meta = metaserver
         self._replicator = metaserver.replicator
 

@@ -55,7 +55,7 @@ class Shares:
     """One per process; `supervise` is a duty of the leader."""
 
     def __init__(self, metaserver: Metaserver, failover_seconds: float) -> None:
-        self.heartbeats = ShareHeartbeats(failover_seconds)
+        self.heartbeats = ShareHeartbeats(failover_seconds, metaserver.health.attention)
         self._meta = metaserver
         self._replicator = metaserver.replicator
         self._polls = Waiters()  # that are being held, by node

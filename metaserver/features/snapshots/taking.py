@@ -39,6 +39,8 @@ _log = logging.getLogger(__name__)
 
 HOLD_MS_MIN = 60
 HOLD_MS_MAX = 1000
+# The cut ends a hold. Under load it comes later, and a hold that expires first was in vain.
+_TRIPS_PER_HOLD = 4
 _NO_LEADER = "a copyset of the volumes has no leader that answers"
 _NOT_IN_TIME = "not every copyset has held its writes and applied the cut in time"
 
@@ -64,7 +66,8 @@ class VolumeSnapshots:
                 if request_id not in self._replicator.state.remembered:
                     await self._sync(wanted, min(SYNC_SECONDS, 0.6 * seconds))
                 while request_id not in (await self._replicator.read_barrier()).remembered:
-                    leaders = await self._prepare(wanted)
+                    leaders, trip_ms = await self._prepare(wanted)
+                    hold_ms = min(max(hold_ms, _TRIPS_PER_HOLD * trip_ms), HOLD_MS_MAX)
                     trouble = _NOT_IN_TIME
                     if ids := await self._attempt(request_id, wanted, leaders, hold_ms):
                         return ids
@@ -88,8 +91,10 @@ class VolumeSnapshots:
         if late := await self._meta.health.sync_orders.sync(mounts, seconds):
             _log.warning("a snapshot does not wait for a sync", extra={"nodes": " ".join(late)})
 
-    async def _prepare(self, wanted: BeginSnapshots) -> dict[int, bytes]:
-        """Returns the leaders. A request that cannot succeed ends or waits here, and uses no id."""
+    async def _prepare(self, wanted: BeginSnapshots) -> tuple[dict[int, bytes], int]:
+        """Returns the leaders, and the milliseconds in which they have answered. A request that
+        cannot succeed ends or waits here, and uses no id.
+        """
         try:
             volumes = volumes_of(self._replicator.state, wanted)
         except RefusedError as refused:
@@ -97,7 +102,9 @@ class VolumeSnapshots:
         await self._meta.features.require_layers()
         state = self._replicator.state
         reached = {c.copyset_id for volume in volumes for c in reached_copysets(state, volume)}
-        return await self._orders.find_leaders(reached)
+        began = clock.monotonic()
+        leaders = await self._orders.find_leaders(reached)
+        return leaders, int(1000 * (clock.monotonic() - began))
 
     async def _attempt(
         self, request_id: bytes, wanted: BeginSnapshots, leaders: dict[int, bytes], hold_ms: int

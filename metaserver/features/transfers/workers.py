@@ -2,12 +2,15 @@
 
 Which worker has a transfer is known only in the leader's memory, and a new leader learns it from
 the workers' reports. That is enough because two workers on one transfer do no harm: both write the
-same content, or a mirror's token shuts one out. Thread: the asyncio loop.
+same content, or a mirror's token shuts one out. No heartbeat or pass visits the backups that wait
+for a worker, because one policy can queue thousands. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
 
-from collections import Counter
+import math
+from bisect import bisect_left, insort
+from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
@@ -19,7 +22,7 @@ from curve_py.rules.placement import volume_ranges
 from curve_py.sources.pin import Pin
 from metaserver.domain import mirrors
 from metaserver.domain.log_version import LOG_0_4
-from metaserver.domain.state import MetaState
+from metaserver.domain.state import Changes, MetaState
 from metaserver.features.transfers.commands import CancelTransfer, ReportTransfer
 from metaserver.features.transfers.records import Progress, Transfer, TransferKind
 from metaserver.features.transfers.room import room_bytes
@@ -74,8 +77,10 @@ class _Run:
 
     number: int
     progress: Progress
+    queue: list[int]  # which lists it while it has no worker
     worker: str = ""
-    free_since: float = field(default_factory=clock.monotonic)  # it may be assigned from then on
+    is_inherited: bool = False  # an earlier leader's worker may still report it
+    free_since: float = field(default_factory=clock.monotonic)
     saved_at: float = field(default_factory=clock.monotonic)
     wanted: dict[int, None] = field(default_factory=dict)
 
@@ -94,6 +99,11 @@ class Workers:
         self._start_worker = start_worker
         self._workers: dict[str, Worker] = {}
         self._runs: dict[int, _Run] = {}
+        # The sorted ids of the runs without a worker, by kind. Local loads are under None.
+        self._queues: dict[TransferKind | None, list[int]] = defaultdict(list)
+        self._held: dict[str, set[int]] = {}  # by worker
+        self._worker_left_at = self._elected_at = -math.inf
+        self._first_own_id = 0  # lower ones stem from earlier leaders
         self._polls = Waiters()
         self._rooms: dict[int, int] = {}  # by load
         self._rooms_due = 0.0
@@ -109,7 +119,7 @@ class Workers:
         run = self._run_of(transfer)
         if run.worker:
             return "waiting" if run.progress.error else "running", run.worker, run.progress
-        if _is_unserved(run) and not self._general_workers():
+        if not self._general_workers() and self._is_unserved(run, self._worker_left_at):
             remedy = "See the metaserver's log." if self._start_worker else "Start curve-worker."
             return "waiting", "", _with_error(run.progress, "No worker runs.", remedy)
         return "queued", "", run.progress
@@ -117,11 +127,50 @@ class Workers:
     def _run_of(self, transfer: Transfer) -> _Run:
         run = self._runs.get(transfer.transfer_id)
         if run is None or run.number != transfer.run:
-            run = self._runs[transfer.transfer_id] = _Run(transfer.run, transfer.progress)
+            self._drop(transfer.transfer_id)
+            queue = self._queues[None if transfer.is_local else transfer.kind]
+            run = self._runs[transfer.transfer_id] = _Run(transfer.run, transfer.progress, queue)
+            insort(queue, transfer.transfer_id)
         return run
 
-    def _active(self) -> Iterator[tuple[Transfer, _Run]]:
-        return ((t, self._run_of(t)) for t in self._state.transfers.open.values() if t.is_active)
+    def _follow(self, changes: Changes) -> None:
+        for number in changes.transfers:
+            transfer = self._state.transfers.open.get(number)
+            if transfer and transfer.is_active:
+                self._run_of(transfer)
+            else:
+                self._drop(number)
+
+    def _drop(self, number: int) -> None:
+        if (run := self._runs.pop(number, None)) and run.worker:
+            self._held[run.worker].remove(number)
+        elif run:
+            del run.queue[bisect_left(run.queue, number)]
+
+    def _assign(self, number: int, worker: Worker, progress: Progress) -> None:
+        run = self._runs[number]
+        if not run.worker:
+            del run.queue[bisect_left(run.queue, number)]
+            self._held.setdefault(worker.name, set()).add(number)
+        run.worker, run.progress, run.is_inherited = worker.name, progress, False
+
+    def _active(self, numbers: Iterable[int]) -> Iterator[tuple[Transfer, _Run]]:
+        for number in numbers:
+            transfer, run = self._state.transfers.open.get(number), self._runs[number]
+            if transfer and transfer.is_active and transfer.run == run.number:
+                yield transfer, run
+
+    def _free(self, kind: TransferKind | None) -> Iterator[Transfer]:
+        """The oldest first; good until the next assignment."""
+        queue, first = self._queues[kind], 0
+        if kind is TransferKind.BACKUP and self._awaits_reports():
+            first = bisect_left(queue, self._first_own_id)
+        numbers = map(queue.__getitem__, range(first, len(queue)))
+        return (t for t, run in self._active(numbers) if self._is_free(t, run))
+
+    def _awaits_reports(self) -> bool:
+        """The workers of an earlier leader get time to report to this one."""
+        return self._health.attention.seconds_since(self._elected_at) < SILENT_SECONDS
 
     def _general_workers(self) -> list[Worker]:
         return [worker for worker in self._workers.values() if not worker.local_transfer_id]
@@ -198,7 +247,8 @@ class Workers:
             return False
         if self._state.log_version < LOG_0_4:
             report = report._replace(progress=replace(report.progress, backup="", verdict=""))
-        run.worker, run.progress = worker.name, report.progress
+        self._workers.setdefault(worker.name, worker)  # a slow commit may have outlasted it
+        self._assign(report.transfer_id, worker, report.progress)
         has_advanced = report.progress.loaded_bytes > transfer.progress.loaded_bytes
         if report.ended or (has_advanced and clock.monotonic() > run.saved_at + _SAVE_SECONDS):
             run.saved_at = clock.monotonic()
@@ -208,39 +258,48 @@ class Workers:
     def _add_work(self, worker: Worker, reported: set[int], orders: Orders) -> None:
         if worker.name not in self._workers:  # it has left during its poll
             return
-        active = list(self._active())
-        held = Counter((run.worker, transfer.kind) for transfer, run in active)
-        busy = Counter((run.worker, t.kind) for t, run in active if not run.progress.error)
+        for transfer in self._choose(worker):
+            self._assign(transfer.transfer_id, worker, transfer.progress)
+            self._rooms_due = 0.0
+        for transfer, run in self._active(sorted(self._held.get(worker.name, ()))):
+            if transfer.transfer_id not in reported:  # also if an earlier answer was lost
+                orders.start.append(transfer)
+            orders.wanted += [(transfer.transfer_id, offset) for offset in run.wanted]
+            run.wanted.clear()
 
-        def has_place(each: Worker, kind: TransferKind) -> bool:
+    def _choose(self, worker: Worker) -> list[Transfer]:
+        """The free transfers that this worker is to take now."""
+        if number := worker.local_transfer_id:
+            own = (each for each in self._free(None) if each.transfer_id == number)
+            return [each for each in own if self._can_read(worker, each)]
+        chosen = []
+        for kind in filter(self._queues.get, TransferKind):
+            held, busy = self._counts(kind)
+            for transfer in self._free(kind):
+                able = self._able(kind, held, busy)
+                if able.get(worker.name) != min(able.values(), default=0):
+                    break
+                if self._can_read(worker, transfer):
+                    chosen.append(transfer)
+                    held[worker.name] += 1
+                    busy[worker.name] += 1
+        return chosen
+
+    def _counts(self, kind: TransferKind) -> tuple[Counter[str], Counter[str]]:
+        """By worker, the transfers of that kind that it holds, and those without an error."""
+        runs = [r for ids in self._held.values() for t, r in self._active(ids) if t.kind is kind]
+        busy = Counter(run.worker for run in runs if not run.progress.error)
+        return Counter(run.worker for run in runs), busy
+
+    def _able(self, kind: TransferKind, held: Counter[str], busy: Counter[str]) -> dict[str, int]:
+        """The workers that have room for a transfer of that kind, and how many each runs."""
+
+        def has_place(each: Worker) -> bool:
             if kind is TransferKind.BACKUP:
-                is_idle = busy[each.name, kind] < each.backups_max
-                return is_idle and held[each.name, kind] < _BACKUPS_HELD_MAX
+                return busy[each.name] < each.backups_max and held[each.name] < _BACKUPS_HELD_MAX
             return kind is not TransferKind.MIRROR or each.reads_all_images
 
-        def has_turn(kind: TransferKind) -> bool:
-            able = {
-                each.name: busy[each.name, kind]
-                for each in self._general_workers()
-                if has_place(each, kind)
-            }
-            return able.get(worker.name) == min(able.values(), default=0)
-
-        turns = {kind: has_turn(kind) for kind in TransferKind}
-        for transfer, run in active:
-            number, kind = transfer.transfer_id, transfer.kind
-            fits = number == worker.local_transfer_id if transfer.is_local else turns[kind]
-            if fits and self._is_free(transfer, run) and self._can_read(worker, transfer):
-                run.worker, run.progress = worker.name, transfer.progress
-                self._rooms_due = 0.0
-                held[worker.name, kind] += 1
-                busy[worker.name, kind] += 1
-                turns[kind] = has_turn(kind)
-            if run.worker == worker.name:
-                if number not in reported:  # also if an earlier answer was lost
-                    orders.start.append(transfer)
-                orders.wanted += [(number, offset) for offset in run.wanted]
-                run.wanted.clear()
+        return {each.name: busy[each.name] for each in self._general_workers() if has_place(each)}
 
     def _can_read(self, worker: Worker, transfer: Transfer) -> bool:
         """A worker of version 0.2.0 would fail the load of an image in a newer format."""
@@ -249,14 +308,22 @@ class Workers:
 
     def _is_free(self, transfer: Transfer, run: _Run) -> bool:
         """A base must not be written before all its copysets have created it (R17)."""
-        is_branching = self._state.is_busy(transfer.base_id)
-        return not run.worker and clock.monotonic() >= run.free_since and not is_branching
+        if run.is_inherited and self._awaits_reports():
+            return False
+        return not self._state.is_busy(transfer.base_id)
+
+    def _is_unserved(self, run: _Run, since: float = -math.inf) -> bool:
+        seconds = self._health.attention.seconds_since(max(run.free_since, since))
+        return not run.worker and seconds > _UNSERVED_SECONDS + SILENT_SECONDS * run.is_inherited
 
     def _forget(self, worker: Worker) -> None:
         self._workers.pop(worker.name, None)
-        for run in self._runs.values():
-            if run.worker == worker.name:
-                run.worker, run.free_since = "", clock.monotonic()
+        if not worker.local_transfer_id:
+            self._worker_left_at = clock.monotonic()
+        for number in self._held.pop(worker.name, ()):
+            run = self._runs[number]
+            run.worker, run.free_since = "", clock.monotonic()
+            insort(run.queue, number)
 
     # --- Chunkservers ---------------------------------------------------------------------------
 
@@ -290,8 +357,12 @@ class Workers:
     async def supervise(self) -> None:
         self._workers.clear()
         self._runs.clear()
-        for _, run in self._active():  # their workers get time to report to this leader
-            run.free_since += SILENT_SECONDS
+        self._queues.clear()
+        self._held.clear()
+        for transfer in self._state.transfers.open.values():
+            if transfer.is_active:
+                self._run_of(transfer).is_inherited = True
+        self._elected_at, self._first_own_id = clock.monotonic(), max(self._runs, default=0) + 1
         unread: dict[int, set[int]] = {}
 
         async def one_pass() -> Pace:
@@ -299,23 +370,22 @@ class Workers:
             await self._end_unread_loads(unread)
             if not self._state.transfers.open:
                 return on_change()
-            pause = _PASS_PAUSE_SECONDS * (1 + len(self._runs) / 200)
+            pause = _PASS_PAUSE_SECONDS * (1 + len(self._state.transfers.loads) / 200)
             return on_change(unfinished=True, pause_seconds=pause)
 
-        await repeat(one_pass, self._replicator.watches.everything())
+        with self._replicator.watches.collecting(self._follow):
+            await repeat(one_pass, self._replicator.watches.everything())
 
     async def _find_workers(self) -> None:
         for worker in list(self._workers.values()):
             if self._health.listening.silent_seconds(worker.heard_at) > SILENT_SECONDS:
                 self._forget(worker)
-        active = list(self._active())
-        self._runs = {transfer.transfer_id: run for transfer, run in active}
-        free = [(t, run) for t, run in active if self._is_free(t, run)]
-        if any(not transfer.is_local for transfer, _ in free):
-            self._polls.wake()
+        if kinds := [kind for kind in TransferKind if any(self._free(kind))]:
+            if any(self._able(kind, *self._counts(kind)) for kind in kinds):
+                self._polls.wake()
             await self.prepare()
-        for transfer, run in free:
-            if transfer.is_local and _is_unserved(run):
+        for transfer, run in list(self._active(self._queues[None])):
+            if self._is_free(transfer, run) and self._is_unserved(run):
                 progress = _with_error(
                     run.progress,
                     "The command that was importing it has stopped.",
@@ -339,10 +409,6 @@ class Workers:
                     await self._replicator.submit(
                         CancelTransfer(b"", clock.now_ms(), load.transfer_id, readers_fenced=True)
                     )
-
-
-def _is_unserved(run: _Run) -> bool:
-    return not run.worker and clock.monotonic() > run.free_since + _UNSERVED_SECONDS
 
 
 def _with_error(progress: Progress, message: str, remedy: str) -> Progress:

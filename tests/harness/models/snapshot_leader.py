@@ -70,7 +70,7 @@ class SnapshotLeader(Leader):
         self.replicator.duties += [
             self.taker.abort_abandoned,
             *self.clones.all(),
-            schedules.Schedules(self.replicator, self.taker).run,
+            schedules.Schedules(self.replicator, self.taker, self.health.attention).run,
             image_copies.ImageCopies(self.meta, self.taker, self.copier).run,
         ]
 

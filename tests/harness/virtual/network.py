@@ -102,6 +102,9 @@ class _Server:
         connections = (each for channel, each in self._connections.items() if channel.is_open)
         return [each.caller for each in connections if each.caller]
 
+    async def echo(self):
+        await asyncio.sleep(0.001)
+
     async def start(self):
         self._network.servers[self._address] = self
 

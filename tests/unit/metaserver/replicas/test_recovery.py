@@ -26,6 +26,7 @@ from metaserver.features.replicas.journal import Journal
 from metaserver.features.replicas.records import Move, MoveReason
 from metaserver.features.replicas.scheduler.decisions import Plan
 from metaserver.features.replicas.scheduler.planning import plan
+from metaserver.service.attention import Lapses
 from metaserver.service.health import Health
 
 
@@ -432,6 +433,7 @@ async def test_a_removed_replica_that_is_still_in_the_table_does_not_take_over(m
         setup.hear(store)
     for store in group.voters:
         health.note_order(store, answered=False)
+    health.attention.lapses = Lapses()  # no duty runs below, but that time is no stall
     while not health.live().is_deaf(leader):
         advance(1.0)
         for store in setup.world.stores:
