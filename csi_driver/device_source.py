@@ -54,7 +54,7 @@ class AgentDevices:
         return list((await self._agent.list()).devices)
 
     async def find(self, handle: Handle) -> pb.Device | None:
-        for device in await self.all():
+        for device in (await self._agent.list(volume_id=handle.volume_id)).devices:
             if device.volume_id == handle.volume_id and device.volume_uuid == handle.uuid:
                 return device
         return None

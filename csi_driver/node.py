@@ -213,7 +213,7 @@ class Node(NodeServicer):
 
     async def _is_published(self, handle: Handle, target: str, reads_only: bool) -> bool:
         """At `target` already; dead remains are taken away. Raises CsiError for other things."""
-        while found := mounts_at(await self._mounter.mounts(), target):
+        while found := await self._mounter.mounts(target):
             owner = await self._devices.owner(found[-1], target, handle)
             if owner is Owner.ANOTHER:
                 raise failed_precondition(
@@ -325,8 +325,7 @@ class Node(NodeServicer):
         handle = _handle_of(volume_id)
         device = await self._devices.find(handle)
         target = await self._volume_path(path)
-        mounts = await self._mounter.mounts()
-        found = mounts_at(mounts, target)
+        found = await self._mounter.mounts(target)
         if device is None:
             if found and await self._devices.owner(found[-1], target, handle) is Owner.NOBODY:
                 reason = "Its device is gone. Delete the Pods that use it on this node."

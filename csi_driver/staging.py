@@ -31,7 +31,6 @@ from csi_driver.full_pool import naming_a_full_pool, open_headroom
 from csi_driver.handle import Handle
 from csi_driver.mkfs_options import checked_mkfs_options, split_mkfs_options
 from csi_driver.mounter.client import Mounter, MountError
-from csi_driver.mounter.mount_table import mounts_at
 from csi_driver.snapshots import first_mount
 from csi_driver.volume_request import context_of
 from curve_py.errors import ConflictError, CurveError
@@ -188,7 +187,7 @@ class Staging:
 
     async def _is_staged(self, handle: Handle, access: Access, mode: AttachMode, path: str) -> bool:
         """What is mounted at `path` is the volume, and alive. Others' mounts are an error."""
-        while found := mounts_at(await self._mounter.mounts(), path):
+        while found := await self._mounter.mounts(path):
             mount = found[-1]
             owner = await self._devices.owner(mount, path, handle)
             if owner is Owner.ANOTHER:
@@ -312,7 +311,7 @@ class Staging:
 
         Raises CsiError (FAILED_PRECONDITION) when it is in use, or another's.
         """
-        while found := mounts_at(await self._mounter.mounts(), path):
+        while found := await self._mounter.mounts(path):
             owner = await self._devices.owner(found[-1], path, handle)
             if owner is Owner.ANOTHER and leave_others:
                 return

@@ -122,6 +122,7 @@ class Upkeep:
         """
         devices = await self._devices.all()
         mounts = await self._mounter.mounts()
+        writable = {mount.device: mount for mount in reversed(mounts) if not mount.read_only}
         held = {device.volume_id for device in devices}
         self._cares = {number: care for number, care in self._cares.items() if number in held}
         self._tending, self._trims = _running(self._tending), _running(self._trims)
@@ -138,11 +139,8 @@ class Upkeep:
             is_due = care is None or care.look_at <= now
             if not serving or device.read_only or not is_due:
                 continue
-            ours = await self._devices.mounted(mounts, device)
-            mount = next(
-                (m for m in ours if m.device == number_of(device) and not m.read_only), None
-            )
-            if mount is not None:
+            mount = writable.get(number_of(device))
+            if mount is not None and await self._devices.mounted([mount], device):
                 self._start(self._tending, device, self._tend(device, mount))
 
     def _start(
@@ -192,12 +190,14 @@ class Upkeep:
         if rule is not None and not (care.filled_bytes == size == rule.next_size(size)):
             if await self._is_full(mount, rule.threshold_percent):
                 with self._in_flight.holding(str(handle)):
-                    if mount in await self._mounter.mounts():
+                    if mount in await self._mounter.mounts(mount.target):
                         await self._grow(handle, device, mount, care, rule)
             is_near = await self._is_full(mount, max(1, rule.threshold_percent - _NEAR_PERCENT))
         now = time.monotonic()
         lately = now - care.grown_at < _LATELY_SECONDS
         care.look_at = now + (self._quick_seconds if is_near or lately else self._seconds)
+        if rule is None:  # nothing is to be done before its next trim
+            care.look_at = max(care.look_at, due if care.trim_interval_seconds else math.inf)
 
     # --- Lost devices ---------------------------------------------------------------------------
 
@@ -244,7 +244,7 @@ class Upkeep:
                 await self._in_flight.released(str(handle))
                 began = time.monotonic()
                 with self._in_flight.holding(str(handle)):
-                    if mount not in await self._mounter.mounts():
+                    if mount not in await self._mounter.mounts(mount.target):
                         return
                     trimmed += await self._mounter.trim(
                         mount.target, offset, None if is_last else step

@@ -166,9 +166,10 @@ class Devices:
             await self._grow(served)
         return self.message(served)
 
-    def messages(self) -> list[pb.Device]:
-        """In order of volumes."""
-        return [self.message(served) for _, served in sorted(self._served.items())]
+    def messages(self, volume_id: int = 0) -> list[pb.Device]:
+        """Of one volume, or of all in their order."""
+        ids = [volume_id] if volume_id else sorted(self._served)
+        return [self.message(self._served[each]) for each in ids if each in self._served]
 
     def served(self) -> list[Served]:
         return list(self._served.values())
@@ -374,12 +375,9 @@ class Devices:
         """Finds devices that somebody else has ended: `losetup -d`, an aborted connection."""
         while True:
             await asyncio.sleep(_LOOK_SECONDS)
-            for served in self.served():
-                serving = served.state == pb.DEVICE_STATE_SERVING and served.export
-                if not serving or self._is_busy(served.record.volume_id):
-                    continue
-                ended = await asyncio.to_thread(served.kind.ended, served.export)
-                if not ended or self._is_busy(served.record.volume_id):
+            for served in await asyncio.to_thread(_ended, self._serving()):
+                is_serving = served.state == pb.DEVICE_STATE_SERVING
+                if not is_serving or self._is_busy(served.record.volume_id):
                     continue
                 with contextlib.suppress(BusyError):
                     async with self._exclusively(served.record.volume_id):
@@ -641,6 +639,11 @@ class Devices:
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
+
+
+def _ended(devices: list[Served]) -> list[Served]:
+    """Blocks. It asks for all devices, because a change of thread costs more than the question."""
+    return [each for each in devices if (export := each.export) and each.kind.ended(export)]
 
 
 async def _to_its_end(work: Coroutine[Any, Any, None]) -> None:

@@ -9,8 +9,8 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import fcntl
+import os
 import struct
-from pathlib import Path
 
 from curve_py.linux.programs import find_program
 from node_agent.programs import succeeds
@@ -22,9 +22,13 @@ _REQUEST, _PARTITION = struct.Struct("iiiP"), struct.Struct("qqi128x0q")
 
 def listed(device: str) -> dict[int, str]:
     """The paths of the partitions that the kernel knows, by number."""
-    name = Path(device).name
-    entries = Path("/sys/block", name).glob(f"{name}p[0-9]*") if device else ()
-    return dict(sorted((int(e.name.rpartition("p")[2]), f"/dev/{e.name}") for e in entries))
+    name = os.path.basename(device)
+    try:
+        entries = os.listdir(f"/sys/block/{name}") if device else []
+    except (FileNotFoundError, PermissionError):
+        return {}
+    ours = (each for each in entries if each.startswith(f"{name}p"))
+    return dict(sorted((int(each.rpartition("p")[2]), f"/dev/{each}") for each in ours))
 
 
 def show(device: str) -> None:

@@ -46,13 +46,13 @@ class AgentServicer(NodeAgentServicer):
             found=await asyncio.shield(self._persistence.detach(request))
         )
 
-    async def List(self, _request: pb.ListDevicesRequest, _: Any) -> pb.ListDevicesResponse:
+    async def List(self, request: pb.ListDevicesRequest, _: Any) -> pb.ListDevicesResponse:
         return pb.ListDevicesResponse(
             node_id=self._node_id,
-            devices=map(self._persistence.described, self._devices.messages()),
-            missing=self._persistence.missing(),
+            devices=map(self._persistence.described, self._devices.messages(request.volume_id)),
+            missing=() if request.volume_id else self._persistence.missing(),
             version=VERSION,
-            shares=self._shares.messages(),
+            shares=() if request.volume_id else self._shares.messages(),
         )
 
     async def Refresh(self, request: pb.RefreshDeviceRequest, _: Any) -> pb.Device:

@@ -22,7 +22,7 @@ from typing import Any, Self
 import grpc
 
 from csi_driver.failures import CsiError
-from csi_driver.mounter.mount_table import Mount
+from csi_driver.mounter.mount_table import Mount, mounts_at, parse_mount_table
 from csi_driver.mounter.nvme_table import Controller, Subsystem
 from curve_py.luks.mappings import Mapping
 from curve_py.luks.passphrase import Passphrase
@@ -341,19 +341,10 @@ class Mounter:
     async def remove(self, path: str) -> None:
         await self._call("remove", path=path)
 
-    async def mounts(self) -> list[Mount]:
-        return [
-            Mount(
-                (each["device"][0], each["device"][1]),
-                each["root"],
-                each["target"],
-                tuple(each["options"]),
-                each["file_system"],
-                each["source"],
-                tuple(each["state"]),
-            )
-            for each in await self._call("mounts")
-        ]
+    async def mounts(self, target: str | None = None) -> list[Mount]:
+        """All, or those at `target`; the lowest first."""
+        found = parse_mount_table(await self._call("mount_lines", mentioning=target or ""))
+        return found if target is None else mounts_at(found, target)
 
     async def backing_file(self, device: tuple[int, int]) -> str:
         found: str = await self._call("backing_file", major=device[0], minor=device[1])

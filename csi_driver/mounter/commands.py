@@ -14,12 +14,11 @@ import os
 import re
 import stat
 from collections.abc import Callable, Iterator
-from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
 from csi_driver.mounter import ext4, luks, mount_options, nfs, nvme, thawing, xfs
-from csi_driver.mounter.mount_table import Mount, parse_mount_table
+from csi_driver.mounter.mount_table import lines_mentioning, parse_mount_table
 from csi_driver.mounter.programs import CommandError, run, summary
 from curve_py.linux import kernel_ublk
 from curve_py.luks.mappings import is_mapping
@@ -222,7 +221,7 @@ def make_read_only(target: str, seconds: float) -> None:
 
 def unmount(target: str, lazily: bool) -> None:
     """The uppermost mount there. Raises CommandError "busy" or "missing"."""
-    thawing.thaw_before_unmount(_mount_table(), target, is_dead=lazily)
+    thawing.thaw_before_unmount(parse_mount_table(mount_lines()), target, is_dead=lazily)
     flags = _UMOUNT_NOFOLLOW | (_MNT_DETACH if lazily else 0)
     if _libc.umount2(os.fsencode(target), flags) == 0:
         return
@@ -405,13 +404,9 @@ def remove(path: str) -> None:
         ) from None
 
 
-def mounts() -> list[dict[str, Any]]:
-    return [asdict(each) for each in _mount_table()]
-
-
-def _mount_table() -> list[Mount]:
+def mount_lines(mentioning: str = "") -> str:
     table = Path("/proc/self/mountinfo").read_bytes().decode(errors="surrogateescape")
-    return parse_mount_table(table)
+    return lines_mentioning(table, mentioning)
 
 
 def backing_file(major: int, minor: int) -> str:
@@ -458,7 +453,7 @@ COMMANDS: dict[str, Callable[..., Any]] = {
         make_read_only,
         make_file,
         remove,
-        mounts,
+        mount_lines,
         backing_file,
         luks.luks_mappings,
         luks.luks_open,

@@ -58,6 +58,11 @@ def parse_mount_table(text: str) -> list[Mount]:
     return mounts
 
 
+def lines_mentioning(table: str, path: str) -> str:
+    """Narrows the table for a question about one path, because parsing costs far more."""
+    return "\n".join(line for line in table.split("\n") if path in _unescaped(line))
+
+
 def mounts_at(mounts: Iterable[Mount], target: str) -> list[Mount]:
     """The lowest first."""
     return [mount for mount in mounts if mount.target == target]

@@ -17,7 +17,6 @@ from typing import Any, TypeVar
 
 from csi_driver.capabilities import Access
 from csi_driver.failures import CsiError, failed_precondition
-from csi_driver.mounter.mount_table import mounts_at
 from csi_driver.proto.csi_pb2 import VolumeCapability
 from csi_driver.share_server import floating, null_call
 from csi_driver.share_server.follower import Follower
@@ -197,7 +196,7 @@ class Share:
         access = Access(VolumeCapability.AccessMode.SINGLE_NODE_WRITER, "xfs", flags)
         target = str(self._paths.volume)
         await self._parts.staging.stage(self._record.handle, access, AttachMode.EXCLUSIVE, target)
-        mounted = mounts_at(await self._helper.mounts(), target)
+        mounted = await self._helper.mounts(target)
         self._record.tell(enforces_sizes=any("prjquota" in mount.state for mount in mounted))
 
     async def _start_ganesha(
@@ -336,7 +335,7 @@ class Share:
         _log.warning("the device is detached by force", extra={"share": self._record.name})
         if await parts.devices.find(handle):
             await parts.devices.detach(handle, force=True)
-        for mount in mounts_at(await self._helper.mounts(), str(self._paths.volume)):
+        for mount in await self._helper.mounts(str(self._paths.volume)):
             await self._helper.unmount(mount.target, lazily=True)
         if not await self._ends_soon(self._unstage()):
             raise failed_precondition(f"{self._paths.volume} is still in use.")

@@ -21,7 +21,7 @@ from csi_driver.failures import (
 )
 from csi_driver.handle import ShareHandle
 from csi_driver.mounter.client import Mounter
-from csi_driver.mounter.mount_table import Mount, mounts_at
+from csi_driver.mounter.mount_table import Mount
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.shares.mounts import mounts_of, owner_of, source_of, unmount_share
 from csi_driver.shares.nfs_options import address_options, nfs_options
@@ -93,7 +93,7 @@ class ShareNode:
 
     async def _mount_at(self, handle: ShareHandle, path: str) -> Mount | None:
         """Raises CsiError if something else is mounted there."""
-        found = mounts_at(await self._mounter.mounts(), path)
+        found = await self._mounter.mounts(path)
         if found and owner_of(found[-1]) != handle:
             raise failed_precondition(f"{path} has {found[-1].source} mounted, not this volume.")
         return found[-1] if found else None
@@ -161,7 +161,7 @@ class ShareNode:
     # --- Questions ------------------------------------------------------------------------------
 
     async def stats(self, handle: ShareHandle, path: str) -> csi.NodeGetVolumeStatsResponse:
-        found = mounts_at(await self._mounter.mounts(), path)
+        found = await self._mounter.mounts(path)
         if not found or owner_of(found[-1]) != handle:
             raise not_found(f"Volume {handle} is not at {path}.")
         share = await find_share(self._client, handle, _STATS_SECONDS)

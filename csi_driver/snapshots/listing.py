@@ -16,6 +16,7 @@ from csi_driver.handle import Handle, ShareHandle, parse_handle, parse_share_han
 from csi_driver.listing import ENTRIES_MAX, describe_volume
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.snapshots.records import call, describe_snapshot, find_snapshot, find_volume
+from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
 
@@ -60,15 +61,30 @@ async def describe_snapshots(
 ) -> list[csi.Snapshot]:
     one_of_each = {snapshot.volume_id: snapshot for snapshot in snapshots}
     one_of_each |= {each.volume_id: each for each in snapshots if LABEL_ENCRYPTED in each.labels}
-    sources = {number: await _source_id(client, each) for number, each in one_of_each.items()}
+    wanted = [i for i, each in one_of_each.items() if not (each.of_share or each.volume_deleted)]
+    known = await _volumes_by_id(client, wanted)
+    sources = {i: await _source_id(client, each, known.get(i)) for i, each in one_of_each.items()}
     return [describe_snapshot(each, sources[each.volume_id]) for each in snapshots]
 
 
-async def _source_id(client: AsyncMetaClient, snapshot: pb.Snapshot) -> str:
+async def _volumes_by_id(client: AsyncMetaClient, ids: list[int]) -> dict[int, meta_pb2.Volume]:
+    """Metaservers before 0.4.0 answer with a plain page, which may lack some of them."""
+    if not ids:
+        return {}
+    request = meta_pb2.ListVolumesRequest(
+        after_volume_id=min(ids) - 1, limit=len(ids), volume_ids=ids
+    )
+    return {each.id: each for each in (await client.call("ListVolumes", request)).volumes}
+
+
+async def _source_id(
+    client: AsyncMetaClient, snapshot: pb.Snapshot, volume: meta_pb2.Volume | None
+) -> str:
     """The id that ListVolumes gives the snapshot's volume, which includes its transport."""
     if snapshot.of_share:
         return str(ShareHandle(snapshot.volume_id, snapshot.volume_uuid))
     is_encrypted = bool(by_labels(snapshot.labels, snapshot.volume_id))
     handle = Handle(snapshot.volume_id, snapshot.volume_uuid, encrypted=is_encrypted)
-    volume = None if snapshot.volume_deleted else await find_volume(client, handle)
+    if volume is None and not snapshot.volume_deleted:
+        volume = await find_volume(client, handle)
     return str(handle) if volume is None else describe_volume(volume, is_encrypted).volume.volume_id

@@ -56,19 +56,17 @@ def find_mappings(volume_uuid: str = "") -> list[Mapping]:
     found = []
     for entry in Path("/sys/block").glob("dm-*"):
         try:
-            name, number, sectors = (
-                (entry / each).read_text(errors="replace").strip()
-                for each in ("dm/name", "dev", "size")
-            )
+            name = (entry / "dm/name").read_text(errors="replace").strip()
+            ours = _NAME.fullmatch(name)
+            if not ours or volume_uuid not in ("", ours[1]):
+                continue
+            number, sectors = ((entry / each).read_text() for each in ("dev", "size"))
         except OSError as error:
             if error.errno in (errno.ENOENT, errno.ENODEV, errno.EINVAL, errno.ENXIO, errno.EIO):
                 continue  # the kernel is just creating or removing it
             raise
-        ours = _NAME.fullmatch(name)
-        if ours and volume_uuid in ("", ours[1]):
-            major, minor = map(int, number.split(":"))
-            device = f"/dev/{entry.name}"
-            found.append(Mapping(name, ours[1], device, major, minor, int(sectors) * 512))
+        major, minor = map(int, number.split(":"))
+        found.append(Mapping(name, ours[1], f"/dev/{entry.name}", major, minor, int(sectors) * 512))
     return found
 
 

@@ -1364,16 +1364,18 @@ class VolumeHeadroom(_message.Message):
     def __init__(self, pool: _Optional[str] = ..., usable_bytes: _Optional[int] = ..., unreachable: _Optional[_Iterable[_Union[UnreachableStore, _Mapping]]] = ..., full: _Optional[bool] = ...) -> None: ...
 
 class ListVolumesRequest(_message.Message):
-    __slots__ = ("header", "after_volume_id", "limit", "node_id")
+    __slots__ = ("header", "after_volume_id", "limit", "node_id", "volume_ids")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     AFTER_VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     LIMIT_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_IDS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     after_volume_id: int
     limit: int
     node_id: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., after_volume_id: _Optional[int] = ..., limit: _Optional[int] = ..., node_id: _Optional[str] = ...) -> None: ...
+    volume_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., after_volume_id: _Optional[int] = ..., limit: _Optional[int] = ..., node_id: _Optional[str] = ..., volume_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ListVolumesResponse(_message.Message):
     __slots__ = ("volumes", "next_after_volume_id")

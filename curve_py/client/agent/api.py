@@ -96,8 +96,10 @@ class AgentClient:
         answer: pb.DetachDeviceResponse = self._call("Detach", request, seconds)
         return answer.found
 
-    def list(self, seconds: float = CALL_SECONDS) -> pb.ListDevicesResponse:
-        answer: pb.ListDevicesResponse = self._call("List", pb.ListDevicesRequest(), seconds)
+    def list(self, seconds: float = CALL_SECONDS, *, volume_id: int = 0) -> pb.ListDevicesResponse:
+        """`volume_id` asks for one volume's device. Agents before 0.4.0 still list all."""
+        request = pb.ListDevicesRequest(volume_id=volume_id)
+        answer: pb.ListDevicesResponse = self._call("List", request, seconds)
         return answer
 
     def refresh(

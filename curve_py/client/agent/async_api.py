@@ -97,8 +97,12 @@ class AsyncAgentClient:
         answer: pb.DetachDeviceResponse = await self._call("Detach", request, seconds)
         return answer.found
 
-    async def list(self, seconds: float = CALL_SECONDS) -> pb.ListDevicesResponse:
-        answer: pb.ListDevicesResponse = await self._call("List", pb.ListDevicesRequest(), seconds)
+    async def list(
+        self, seconds: float = CALL_SECONDS, *, volume_id: int = 0
+    ) -> pb.ListDevicesResponse:
+        """`volume_id` asks for one volume's device. Agents before 0.4.0 still list all."""
+        request = pb.ListDevicesRequest(volume_id=volume_id)
+        answer: pb.ListDevicesResponse = await self._call("List", request, seconds)
         return answer
 
     async def refresh(

@@ -216,9 +216,10 @@ csi:
   # Most threads that serve a node's devices, up to 16. 0: one for every two CPUs, at most 4, and
   # within the limits in agentResources.
   agentIoThreads: 0
-  # Resources of the agent. The request covers one I/O thread; each further one locks about 100 MiB.
+  # Resources of the agent. The request covers 128 devices on one I/O thread; each further thread
+  # locks about 100 MiB.
   agentResources:
-    requests: { cpu: 100m, memory: 256Mi }
+    requests: { cpu: 100m, memory: 400Mi }
   # Resources of the node plugin.
   driverResources:
     requests: { cpu: 10m, memory: 128Mi }

@@ -9,6 +9,7 @@ from typing import Any
 
 from curve_py import clock
 from curve_py.access.key import Role
+from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import share_pb2
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
@@ -21,7 +22,7 @@ from metaserver.api.rpc import MOUNTERS, PROVISIONERS, VIEWERS, Calls, rpc, to
 from metaserver.domain.key_scope import check_writer
 from metaserver.domain.ports import UnreachableError
 from metaserver.domain.reach import reached_copysets
-from metaserver.domain.snapshot_index import By, ids_after
+from metaserver.domain.snapshot_index import By, common_ids, ids_after
 from metaserver.domain.touches import NEW_VOLUME, VOLUME
 from metaserver.features.volumes.commands.labelling import LabelVolume
 from metaserver.features.volumes.commands.lifecycle import (
@@ -88,7 +89,7 @@ class VolumeCalls(Calls):
     @rpc(VIEWERS | to(Role.NODE, when=not_of_other_nodes))
     async def ListVolumes(self, request: pb.ListVolumesRequest, _: Any) -> pb.ListVolumesResponse:
         limit = min(request.limit or _LIST_DEFAULT, _LIST_MAX)
-        volumes = await self._list_volumes(request.after_volume_id, limit, request.node_id)
+        volumes = await self._list_volumes(request, limit)
         state, key, answer = self._state, acting_key.get(), pb.ListVolumesResponse()
         async for volume in in_slices(volumes):
             message = volume_message(state, volume)
@@ -102,15 +103,20 @@ class VolumeCalls(Calls):
             answer.next_after_volume_id = volumes[-1].volume_id
         return answer
 
-    async def _list_volumes(
-        self, after_volume_id: int, limit: int, node_id: str = ""
-    ) -> Sequence[Volume]:
-        """In order of id; with `node_id` those that it has attached."""
+    async def _list_volumes(self, request: pb.ListVolumesRequest, limit: int) -> Sequence[Volume]:
+        """In order of id."""
+        if len(request.volume_ids) > _LIST_MAX:
+            raise InvalidError(f"A request names at most {_LIST_MAX} volumes.", "Ask in parts.")
         state = await self._replicator.read_barrier()
-        if not node_id:
-            return state.volumes_after(after_volume_id, limit, own_pool())
-        ids = state.snapshots.find(By.ATTACHED_TO, node_id)
-        return [state.volumes[i] for i in ids_after(ids, after_volume_id, limit)]
+        if request.node_id:
+            ids = state.snapshots.find(By.ATTACHED_TO, request.node_id)
+        elif request.volume_ids:
+            ids = state.plain_ids_in(own_pool())
+        else:
+            return state.volumes_after(request.after_volume_id, limit, own_pool())
+        if request.volume_ids:
+            ids = common_ids(ids, sorted(set(request.volume_ids)))
+        return [state.volumes[i] for i in ids_after(ids, request.after_volume_id, limit)]
 
     @rpc(PROVISIONERS | to(*MOUNTERS, when=check_writer), VOLUME)
     async def ResizeVolume(self, request: pb.ResizeVolumeRequest, context: Any) -> pb.Volume:

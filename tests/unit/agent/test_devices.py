@@ -6,10 +6,13 @@ import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from csi_driver.device_source import AgentDevices
+from csi_driver.handle import Handle
+from curve_py.client.agent import AsyncAgentClient
 from curve_py.errors import ConflictError, UnavailableError
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto import meta_pb2
@@ -18,6 +21,7 @@ from node_agent.devices import Devices
 from node_agent.identity import Identity
 from node_agent.records import Record, Records
 from node_agent.served import Served
+from node_agent.servicer import AgentServicer
 
 UUID = "9f2c"
 
@@ -126,3 +130,33 @@ async def test_one_sweep_is_for_all_that_an_outage_leaves(
     world.let.set()
     await asyncio.gather(*devices._tasks)
     assert world.ended == [21, 21]
+
+
+def serve_120(devices: Devices, world: Any) -> None:
+    for number in range(1, 121):
+        record = Record(number, f"v{number}", f"u{number}", "fuse", number, False, False, 1, 1, 1)
+        devices._served[number] = Served(record, world, pb.DEVICE_STATE_SERVING, export=number)
+
+
+async def test_finding_one_device_describes_no_other(devices, world, tmp_path) -> None:
+    serve_120(devices, world)
+    devices.message = Mock(wraps=devices.message)
+    servicer = AgentServicer(devices, Mock(described=lambda d: d), None, Mock(node_id="n1"), None)
+    async with AsyncAgentClient(tmp_path / "agent.sock") as agent:
+        agent._call = lambda _method, request, _seconds: servicer.List(request, None)
+        assert (await AgentDevices(agent).find(Handle(77, "u77"))).device == "/dev/loop77"
+        assert await AgentDevices(agent).find(Handle(121, "u121")) is None
+    assert devices.message.call_count == 1
+
+
+@pytest.mark.virtual_time
+async def test_one_change_of_thread_finds_all_ended_devices(devices, world, monkeypatch) -> None:
+    serve_120(devices, world)
+    world.ended, devices._revive = lambda export: export in (5, 77), AsyncMock()
+    to_thread = AsyncMock(side_effect=lambda work, *arguments: work(*arguments))
+    monkeypatch.setattr(asyncio, "to_thread", to_thread)
+    async with devices._exclusively(5):  # it is being detached
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(devices._look_after(), 3)
+    assert to_thread.await_count == 1
+    devices._revive.assert_awaited_once_with(devices._served[77])

@@ -15,8 +15,10 @@ from csi_driver.controller import Controller
 from csi_driver.failures import CsiError, of_curve_error
 from csi_driver.handle import Handle, parse_handle
 from csi_driver.proto import csi_pb2 as csi
+from csi_driver.snapshots.listing import describe_snapshots
 from curve_py.errors import NoSpaceError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.proto import snapshot_pb2
 from curve_py.types import volume_uuid
 
 pytestmark = pytest.mark.virtual_time
@@ -332,3 +334,40 @@ async def test_a_quota_bounds_claims_and_capacity(cluster: Cluster, controller: 
     assert status is grpc.StatusCode.OUT_OF_RANGE
     capacity = await controller.GetCapacity(csi.GetCapacityRequest(), None)
     assert capacity.available_capacity <= capacity.maximum_volume_size.value == GIB
+
+
+@pytest.mark.parametrize("is_old", [False, True])
+async def test_one_request_finds_the_volumes_of_a_page_of_snapshots(
+    cluster: Cluster, controller: Controller, monkeypatch: pytest.MonkeyPatch, is_old: bool
+) -> None:
+    nvme = {"transport": "nvme-tcp"}  # which only the volume's record shows
+    ids = [(await create(controller, f"v{i}", parameters=nvme)).volume_id for i in range(12)][::-2]
+    page = [
+        snapshot_pb2.Snapshot(volume_id=each.volume_id, volume_uuid=each.uuid)
+        for each in map(parse_handle, ids)
+    ]
+    asked, call = [], cluster.client.call
+
+    async def counted(method: str, question: Any) -> Any:
+        asked.append(method)
+        if is_old and method == "ListVolumes":
+            question.ClearField("volume_ids")
+        return await call(method, question)
+
+    monkeypatch.setattr(cluster.client, "call", counted)
+    assert [each.source_volume_id for each in await describe_snapshots(cluster.client, page)] == ids
+    assert asked == ["ListVolumes"] + ["GetVolume"] * (3 if is_old else 0)
+
+
+async def test_volumes_by_id_come_in_pages(cluster: Cluster, controller: Controller) -> None:
+    for number in range(4):
+        await create(controller, f"v{number}")
+
+    async def page(**fields: Any) -> tuple[list[int], int]:
+        question = pb.ListVolumesRequest(volume_ids=[4, 99, 1, 3, 1], limit=2, **fields)
+        answer = await cluster.call("ListVolumes", question)
+        return [each.id for each in answer.volumes], answer.next_after_volume_id
+
+    assert await page() == ([1, 3], 3)
+    assert await page(after_volume_id=3) == ([4], 0)
+    assert await page(node_id="n1") == ([], 0)

@@ -7,7 +7,7 @@ import re
 from hypothesis import given
 from hypothesis import strategies as st
 
-from csi_driver.mounter.mount_table import Mount, mounts_at, parse_mount_table
+from csi_driver.mounter.mount_table import Mount, lines_mentioning, mounts_at, parse_mount_table
 
 TABLE = """\
 36 35 98:0 /mnt1 /mnt2 rw,noatime master:1 - ext3 /dev/root rw,errors=continue
@@ -63,8 +63,16 @@ def test_a_file_system_that_has_shut_down_is_told_from_one_that_is_to_be_read_on
 @given(st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\0"), min_size=1))
 def test_any_target_is_read_back(target: str) -> None:
     escaped = re.sub(r"[ \t\n\\]", lambda found: f"\\{ord(found[0]):03o}", target)
-    (mount,) = parse_mount_table(f"1 2 7:0 / {escaped} rw - ext4 /dev/loop0 rw")
+    line = f"1 2 7:0 / {escaped} rw - ext4 /dev/loop0 rw"
+    (mount,) = parse_mount_table(line)
     assert mount.target == target
+    assert lines_mentioning(line, target) == line
+
+
+def test_a_question_about_one_path_parses_only_its_lines() -> None:
+    assert len(lines_mentioning(TABLE, "/mnt2").splitlines()) == 2
+    assert len(lines_mentioning(TABLE, "/var/lib/kubelet/a b").splitlines()) == 1
+    assert lines_mentioning(TABLE, "") == TABLE
 
 
 @given(st.text(max_size=200))

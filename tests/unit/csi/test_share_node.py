@@ -49,8 +49,8 @@ class Kernel:
         if command in self.failures:
             raise MountError(self.failures[command], command)
 
-    async def mounts(self):
-        return list(self.table)
+    async def mounts(self, target=None):
+        return [each for each in self.table if target in (None, each.target)]
 
     async def ask_nfs_server(self, target, _):
         self._run("statfs", target)

@@ -91,7 +91,7 @@ class StandIns:
             self.content = self.while_attaching
         return self._device()
 
-    async def list(self) -> agent_pb2.ListDevicesResponse:
+    async def list(self, volume_id: int = 0) -> agent_pb2.ListDevicesResponse:
         return agent_pb2.ListDevicesResponse(devices=[self._device()] if self.states else [])
 
     async def detach(self, *, volume_id: int, force: bool) -> None:
@@ -142,8 +142,8 @@ class StandIns:
             mount.target == path and mount.device == self.number for mount in self.mounts_
         )
 
-    async def mounts(self) -> list[Mount]:
-        return list(self.mounts_)
+    async def mounts(self, target: str | None = None) -> list[Mount]:
+        return [each for each in self.mounts_ if target in (None, each.target)]
 
     async def look(self, path: str, *, follow: bool = True) -> tuple[str, tuple[int, int], int]:
         if path in (f"/dev/loop{self.number[1]}", f"/devices/{UUID}"):

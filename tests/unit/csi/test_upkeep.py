@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import json
 import math
+from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import grpc
 import pytest
@@ -66,7 +68,7 @@ class StandIns:
             else agent_pb2.DEVICE_STATE_SERVING,
         )
 
-    async def list(self) -> agent_pb2.ListDevicesResponse:
+    async def list(self, volume_id: int = 0) -> agent_pb2.ListDevicesResponse:
         devices = [self._device(1), self._device(2)]
         return agent_pb2.ListDevicesResponse(node_id="n1", devices=devices)
 
@@ -80,8 +82,8 @@ class StandIns:
     async def luks_mappings(self) -> tuple[()]:
         return ()
 
-    async def mounts(self) -> list[Mount]:
-        return self.mounts_.copy()
+    async def mounts(self, target: str | None = None) -> list[Mount]:
+        return [each for each in self.mounts_ if target in (None, each.target)]
 
     async def backing_file(self, number: tuple[int, int]) -> str:
         return f"/curve:{UUIDS[number[1]]}"
@@ -248,3 +250,24 @@ async def test_what_has_ended_is_not_kept(world: StandIns, upkeep: Upkeep) -> No
         care.look_at = math.inf
     await upkeep.look()
     assert (upkeep._tending, upkeep._trims) == ({}, {})
+
+
+@pytest.mark.parametrize(
+    ("parameters", "visits"),
+    [({}, [1, 1, 1]), ({"trimInterval": "1h"}, [1, 1, 2]), ({"autoGrowLimit": "40GiB"}, [1, 2, 3])],
+)
+async def test_a_volume_is_visited_only_when_it_may_need_something(
+    world, upkeep, monkeypatch, parameters, visits
+) -> None:
+    labels = {LABEL_REQUEST: json.dumps({"parameters": parameters})}
+    world.call = AsyncMock(return_value=pb.Volume(labels=labels))
+    world.backing_file = AsyncMock(wraps=world.backing_file)
+    world.trim_step, world.let = AsyncMock(return_value=10 * GIB), asyncio.Semaphore()
+    del world.mounts_[1]  # the second is a raw block volume
+    monkeypatch.setattr("random.random", lambda: 0.0)
+    monkeypatch.setattr("csi_driver.upkeep.time", SimpleNamespace(monotonic=lambda: now))
+    for now, expected in zip((1, 60, 3700), visits, strict=True):
+        await upkeep.look()
+        await eventually_async(lambda: not upkeep.tasks())
+        assert world.backing_file.await_count == expected, now
+    assert len(world.trims) == ("trimInterval" in parameters)
