@@ -252,6 +252,9 @@ def test_verify_names_each_damaged_object(cluster, client, model, minio, bucket,
     back_up(client, name := filled(model, "rotten", 10 * MIB), url)
     assert cluster.curve("backup", "verify", "--from", url)["intact"]
     objects = Repository(url).objects
+    (link,) = (key for key in keys(url) if "/link-" in key)
+    objects.delete(link)  # it only saves requests, so its loss is no damage
+    assert BackupCatalog(url).verify(name) == []
     assert len(keys(url)) == 5
     for key in keys(url):
         good = objects.get(key)
