@@ -309,7 +309,7 @@ def test_listings_of_more_than_1000_objects(client, model, url):
     assert [each.name for each in BackupCatalog(url).list()] == ["many@a", "many@b"]
     BackupCatalog(url).delete("many@a")
     assert BackupCatalog(url).verify("many@b") == []
-    assert len(keys(url)) == 4
+    assert len(keys(url)) == 5  # two manifests, the link, an index and a pack
 
 
 def test_a_restored_volume_is_usable_before_it_is_loaded(client, model, minio, url):
