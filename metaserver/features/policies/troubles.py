@@ -63,7 +63,8 @@ async def find_suspects(state: MetaState, workers: Workers) -> list[int]:
     ids = {
         task.volume_id
         async for transfer_id in in_slices(state.transfers.open, 1000)
-        if (task := state.transfers.open.get(transfer_id)) and workers.view(task)[2].error
+        if (task := state.transfers.open.get(transfer_id)) and task.schedule
+        if workers.view(task)[2].error
     }
     index = state.snapshots
     ids.update(index.failing, index.unverified, index.uncovered)

@@ -52,9 +52,12 @@ class Network:
         return [f"127.0.0.1:{next(self._ports)}" for _ in range(count)]
 
     async def get(self, address, path):
+        return await self.request("GET", address, path)
+
+    async def request(self, method, address, path, **options):
         transport = httpx.ASGITransport(self._http_ports[address].app)
         async with httpx.AsyncClient(transport=transport) as client:
-            return await client.get(f"http://{address}{path}")
+            return await client.request(method, f"http://{address}{path}", **options)
 
     def _bind(self, host, port):
         port = port or next(self._ports)

@@ -24,13 +24,13 @@ METHODS = [
 REFERENCE = re.compile(r"(volume|snapshot|source|base)_(ids?|name)|pool_name|transfer_id|name")
 # These fields look like references to a volume, a pool or a task, and need no check of the pool.
 UNCHECKED = {
-    # The name of something else.
+    # The name of something else, or a filter within the key's pool (ListTrash).
     "name": "InitCluster CreatePool GrowPool UpdatePool DeletePool EnableFeature CreateKey "
-    "Repository PutRepository DeleteRepository UseRepository UnwrapDataKey "
+    "Repository PutRepository DeleteRepository UseRepository UnwrapDataKey ListTrash "
     "RevokeKey RegisterGateway RemoveGateway GatewayHeartbeat CreateShareDirectory",
     "base_id": "CloneVolume",  # the leader chooses it
-    # A count, two filters, and the leader's own choice.
-    "volume_ids": "CreatePool GetActivity GetVolumeConditions CoverVolumes",
+    # A count, three filters, and the leader's own choice.
+    "volume_ids": "CreatePool GetActivity GetVolumeConditions ListVolumes CoverVolumes",
 }
 
 

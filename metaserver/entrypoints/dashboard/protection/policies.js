@@ -10,7 +10,7 @@ import { Problem, State } from "../widgets/indicators.js";
 import { actionColumn, Card, nameColumn, Table } from "../widgets/layout.js";
 import * as forms from "./forms.js";
 
-export const SLOWLY = { intervalMs: 5000 }; // Each answer judges every volume.
+export const SLOWLY = { intervalMs: 5000 }; // The protection list judges every volume.
 
 const twoLines = (first, second) => html`<p>${first}</p><p class="muted">${second}</p>`;
 

@@ -1,0 +1,46 @@
+"""The filters and pages of lists, also with a leader that ignores them as version 0.3.0 does."""
+
+import pytest
+from harness.models.bystanders import metered_cluster
+
+from curve_py.client.core.calls import run_async
+from curve_py.client.replicas.operations import task_page, tasks
+from curve_py.client.snapshots.operations import SnapshotPages
+from curve_py.client.trash.operations import find
+from curve_py.proto.meta_pb2 import ATTACH_MODE_READ_ONLY
+
+NEW_FIELDS = {"ListTasks": "page", "ListTrash": "name", "ListSnapshots": "only_attached"}
+
+
+@pytest.mark.parametrize("is_old", [False, True])
+async def test_the_library_pages_and_filters_with_any_leader(tmp_path, monkeypatch, is_old):
+    monkeypatch.setattr("metaserver.features.transfers.convert.LISTED_MAX", 2)
+    monkeypatch.setattr("metaserver.features.trash.rpc._PAGE_MAX", 2)
+    async with metered_cluster(tmp_path, monkeypatch) as meter:
+        await meter.add_bystanders(5, f"file://{tmp_path}", monkeypatch)
+        await meter.cluster.attach("other-3@b", mode=ATTACH_MODE_READ_ONLY)
+        client, call = meter.cluster.client, meter.cluster.client.call
+
+        def without_new_fields(method, request, *more):
+            request.ClearField(NEW_FIELDS[method])
+            return call(method, request, *more)
+
+        if is_old:
+            monkeypatch.setattr(client, "call", without_new_fields)
+        listed = (await run_async(client, tasks())).transfers
+        assert [each.name for each in listed] == [f"other-{n}@a" for n in range(5)]
+        ids = [each.task_id for each in listed]
+        for operation, expected in (
+            (task_page(ids[0], 2), (ids[1:3], ids[2])),
+            (task_page(ids[2], 2), (ids[3:], 0)),
+            (task_page(volume="other-4"), (ids[4:], 0)),
+            (task_page(volume="other"), ([], 0)),
+        ):
+            page = await run_async(client, operation)
+            assert ([each.id for each in page.transfers], page.next_after_id) == expected
+        (trashed,) = await run_async(client, find("other-4"))
+        assert await run_async(client, find(trashed.volume_id)) == (trashed,)
+        for missing in (trashed.volume_id - 1, 0, 2**64, "other", ""):
+            assert await run_async(client, find(missing)) == ()
+        attached = await run_async(client, SnapshotPages("", "", False, True).next_page())
+        assert [each.name for each in attached] == ["other-3@b"]
