@@ -92,9 +92,9 @@ metaserver:
   storageClassName: ""
   # Priority class of the metaservers.
   priorityClassName: system-cluster-critical
-  # Resources of each metaserver.
+  # Resources of each metaserver. The request covers 10,000 volumes with 24 snapshots each.
   resources:
-    requests: { cpu: 100m, memory: 256Mi }
+    requests: { cpu: 100m, memory: 512Mi }
   # Nodes that may run metaservers.
   nodeSelector: {}
   # Tolerations of the metaservers.
