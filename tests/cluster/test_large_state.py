@@ -81,9 +81,10 @@ def test_a_new_metaserver_catches_up_and_its_backup_restores(large, volumes, tmp
     built, url = restore([large.build(volumes)]), f"file://{tmp_path}"
     site = RunningCluster(large.directory.path)
     site.command_seconds = 900
-    large.start()
+    site.launch("chunkserver-1")  # alone: once a leader has pruned, it refuses the cuts as late
     credential = Credential.load_for_server(large.directory.secret_file)
-    asyncio.run(cut_built_snapshots(built, credential, min(volumes, 500)))
+    asyncio.run(cut_built_snapshots(built, credential, min(volumes, 2000)))
+    large.start()
     with site.connect() as client:
         fill(client, "written")
 
