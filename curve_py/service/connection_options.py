@@ -40,7 +40,8 @@ SERVER_OPTIONS: Options = (
     ("grpc.server.max_pending_requests", _PENDING_CALLS_MAX),
     ("grpc.server.max_pending_requests_hard_limit", _PENDING_CALLS_MAX),
     # It also cancels a watch that has waited for 30 s, which then only joins the queue again.
-    ("grpc.server_max_unrequested_time_in_server", 600),
+    # The limit stays below the two minutes for which a signature is valid.
+    ("grpc.server_max_unrequested_time_in_server", 90),
 )
 
 

@@ -1,16 +1,21 @@
 """A failover with many nodes, while one policy fires for all volumes. `pytest -s` prints figures.
 
-The servers are real. A node is simulated by a client with its own connections, which holds an
-agent's name and runs the product's watches. Ten watches share each attachment.
+The servers are real. A node is simulated by a client with its own connections, which runs the
+product's watches. Ten watches share each attachment. A second process holds the agents' names,
+because the watches of all nodes on one loop would delay those calls as no real node does.
 """
 
 import asyncio
 import gc
+import os
+import sys
 import time
 from pathlib import Path
+from subprocess import PIPE
 
 import pytest
 from harness.cluster import RunningCluster
+from harness.paths import TESTS
 from harness.wait import eventually_async
 
 from curve_py.client import AsyncCluster
@@ -25,6 +30,7 @@ from curve_py.service.instance import Instance, Service
 from curve_py.service.meta_client import AsyncMetaClient
 
 VOLUMES_PER_NODE, WATCHES_PER_VOLUME = 2, 10
+OWN_CONNECTIONS = ("grpc.use_local_subchannel_pool", 1)
 
 
 class Streams:
@@ -52,8 +58,7 @@ class Node(AsyncMetaClient):
 @pytest.fixture
 def servers(tmp_path, monkeypatch):
     lifecycle._allow_descriptors()
-    own_connections = ("grpc.use_local_subchannel_pool", 1)
-    monkeypatch.setattr(channel, "_OPTIONS", (*channel._OPTIONS, own_connections))
+    monkeypatch.setattr(channel, "_OPTIONS", (*channel._OPTIONS, OWN_CONNECTIONS))
     made = RunningCluster(tmp_path / "cluster", copysets=8)
     gc.disable()  # a collection would stall all nodes at once
     try:
@@ -62,6 +67,33 @@ def servers(tmp_path, monkeypatch):
     finally:
         gc.enable()
         made.remove()
+
+
+async def hold_names(directory, *names):
+    lifecycle._allow_descriptors()
+    channel._OPTIONS += (OWN_CONNECTIONS,)
+    with RunningCluster(Path(directory)).connect() as found:
+        clients = [AsyncMetaClient(found.metaservers, found.credential) for _ in names]
+    tasks = []
+    for name, client in zip(names, clients, strict=True):
+        tasks.append(Instance(Service.AGENT, name, name, None).attach_to(client))
+        await asyncio.sleep(0.02)
+    print(flush=True)
+    await asyncio.gather(*tasks)
+
+
+async def run_holder(directory, names, has_begun):
+    command = sys.executable, __file__, directory, *names
+    variables = os.environ | {"PYTHONPATH": str(TESTS)}
+    child = await asyncio.create_subprocess_exec(*command, env=variables, stdout=PIPE)
+    try:
+        if await child.stdout.readline():
+            has_begun.set()
+        await child.wait()
+    finally:
+        if child.returncode is None:
+            child.kill()
+            await child.wait()
 
 
 def cpu_seconds(pid):
@@ -91,7 +123,6 @@ async def test_a_failover_and_a_policy_cause_no_failure(servers, node_count):
                 attached = await run_async(node, attach(request))
                 for _ in range(WATCHES_PER_VOLUME):
                     tasks.append(asyncio.create_task(watch_map(node, attached, len, lost.append)))
-        return node
 
     async def wait(what, probe):
         await eventually_async(probe, what, seconds=300, explain=lambda: len(streams.served))
@@ -108,8 +139,10 @@ async def test_a_failover_and_a_policy_cause_no_failure(servers, node_count):
 
     try:
         began = time.monotonic()
-        for name, node in zip(names, await asyncio.gather(*map(prepare, names)), strict=True):
-            tasks.append(Instance(Service.AGENT, name, name, None).attach_to(node))
+        await asyncio.gather(*map(prepare, names))
+        has_begun = asyncio.Event()
+        tasks.append(asyncio.create_task(run_holder(servers.directory, names, has_begun)))
+        await wait("all hold their names", has_begun.is_set)
         await wait("all watch", lambda: len(streams.served) == watch_count)
         await cluster.policies().create("all", all_volumes=True, every="30d", keep=2)
         used = {name: cpu_seconds(servers.pid(name)) for name in members if name != old}
@@ -151,3 +184,7 @@ async def test_a_failover_and_a_policy_cause_no_failure(servers, node_count):
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
         await asyncio.gather(*(each.close() for each in (*nodes, cluster)))
+
+
+if __name__ == "__main__":
+    asyncio.run(hold_names(*sys.argv[1:]))
