@@ -1,6 +1,6 @@
 """Finds volumes, snapshots and unfinished work without a pass over all records.
 
-Everything here is derived from the volume records. state.py calls `remove` and `add` with each
+Everything here is derived from the volume records. state.py calls it with each
 change of a record, and nothing of it is stored. Sets and keys have no order that all metaservers
 share, so a command must sort what it takes from them (R16). Thread: the asyncio loop.
 """
@@ -125,14 +125,32 @@ class SnapshotIndex:
         return [volume_id for _, volume_id in times[: bisect_left(times, (at_ms, 0))]]
 
     def add(self, volume: Volume) -> None:
-        volume_id = volume.volume_id
         if volume.is_listed_snapshot:
-            _insert(self.listed_ids, volume_id)
+            _insert(self.listed_ids, volume.volume_id)
+        self._enter(volume, _keys_of(volume))
+
+    def remove(self, volume: Volume) -> None:
+        if volume.is_listed_snapshot:
+            del self.listed_ids[bisect_left(self.listed_ids, volume.volume_id)]
+        self._leave(volume, _keys_of(volume))
+
+    def update(self, before: Volume, volume: Volume) -> None:
+        """Skips the keys that stay, because a change in a long list moves all ids behind it."""
+        if before.is_listed_snapshot != volume.is_listed_snapshot:
+            self.remove(before)
+            self.add(volume)
+            return
+        old, new = set(_keys_of(before)), set(_keys_of(volume))
+        self._leave(before, list(old - new))
+        self._enter(volume, list(new - old))
+
+    def _enter(self, volume: Volume, keys: _Keys) -> None:
+        volume_id = volume.volume_id
         if volume.source_id:
             self.clone_count += 1
         for members in self._sets_of(volume):
             members.add(volume_id)
-        for by, key in _keys_of(volume):
+        for by, key in keys:
             table = self._found[by]
             ids = table.get(key)
             if isinstance(ids, list):
@@ -149,15 +167,13 @@ class SnapshotIndex:
         for policy, at_ms in _backup_times(volume) if volume.schedules else ():
             insort(self._backup_times.setdefault(policy, []), (at_ms, volume_id))
 
-    def remove(self, volume: Volume) -> None:
+    def _leave(self, volume: Volume, keys: _Keys) -> None:
         volume_id = volume.volume_id
-        if volume.is_listed_snapshot:
-            del self.listed_ids[bisect_left(self.listed_ids, volume_id)]
         if volume.source_id:
             self.clone_count -= 1
         for members in self._sets_of(volume):
             members.remove(volume_id)
-        for by, key in _keys_of(volume):
+        for by, key in keys:
             table = self._found[by]
             if isinstance(ids := table[key], int):
                 del table[key]

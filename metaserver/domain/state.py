@@ -360,7 +360,10 @@ class MetaState:
         self.changes.volumes.add(volume_id)
         before = self.volumes.get(volume_id)
         self.volumes[volume_id] = volume
-        if before is not None:
+        if before is None:
+            self.snapshots.add(volume)
+        else:
+            self.snapshots.update(before, volume)
             self._unindex(before)
         self._index(volume)
         was_plain = before is not None and before.is_plain
@@ -375,7 +378,9 @@ class MetaState:
 
     def drop_volume(self, volume: Volume) -> None:
         self.changes.volumes.add(volume.volume_id)
-        self._unindex(self.volumes.pop(volume.volume_id))
+        stored = self.volumes.pop(volume.volume_id)
+        self.snapshots.remove(stored)
+        self._unindex(stored)
         if volume.is_plain:
             self._unlist(volume)
         self.lineage.release(volume.volume_id)
@@ -391,14 +396,12 @@ class MetaState:
             self.trash[volume.volume_id] = volume.trashed
         if volume.snapshot is None:
             self.unmatched.add(volume.volume_id)
-        self.snapshots.add(volume)
         self._count(volume, 1)
 
     def _unindex(self, volume: Volume) -> None:
         if not volume.is_listed_snapshot and volume.owns_name:
             del self._volume_id_of_name[volume.name]
         self.trash.pop(volume.volume_id, None)
-        self.snapshots.remove(volume)
         self._count(volume, -1)
 
     def _count(self, volume: Volume, sign: int) -> None:

@@ -12,8 +12,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import ctypes
 import logging
+import os
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import asdict
 from typing import cast
@@ -60,6 +60,7 @@ from metaserver.domain.results import Postponed, Reason, Refusal
 from metaserver.domain.state import MetaState
 from metaserver.domain.state_file import Capture, Restorer
 from metaserver.features.events.records import Event
+from metaserver.service import heap
 from metaserver.service.acting_key import with_key
 from metaserver.service.event_origin import classified, with_event
 from metaserver.service.watches import Watches
@@ -510,12 +511,16 @@ class Replicator:
         await asyncio.to_thread(self._node.snapshot_write, bytes(piece))
         await asyncio.to_thread(self._node.snapshot_commit)
         self.snapshot_index = index
+        await asyncio.to_thread(heap.trim)
         _log.info("snapshot written", extra={"index": index})
 
     async def _install(self, event: InstallSnapshot) -> None:
         restorer = Restorer()
         try:
-            with await asyncio.to_thread(open, event.path, "rb") as file:
+            with (
+                await asyncio.to_thread(open, event.path, "rb") as file,
+                heap.loading(os.fstat(file.fileno()).st_size),
+            ):
                 while data := await asyncio.to_thread(file.read, _SNAPSHOT_PIECE_BYTES):
                     for _ in restorer.feed(data):
                         await asyncio.sleep(0)
@@ -534,7 +539,5 @@ class Replicator:
             ) from None
         self.applied_index, self.applied_term = event.index, event.term
         self.snapshot_index = event.index
-        if trim := getattr(ctypes.pythonapi, "malloc_trim", None):
-            trim(ctypes.c_size_t(0))  # glibc would keep the memory that the tables have outgrown
         self.watches.notify_all()
         _log.info("snapshot installed", extra={"index": event.index, "term": event.term})
