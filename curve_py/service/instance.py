@@ -32,7 +32,7 @@ _log = logging.getLogger(__name__)
 
 INSTANCE_FILE = "instance.json"
 _RETRY_SECONDS = 1.0
-_CALL_SECONDS = 10.0
+_CALL_SECONDS = 30.0
 _ASK_SECONDS = 2.0
 
 

@@ -52,6 +52,9 @@ DEFAULT_TIMEOUT_SECONDS = 30.0
 # One try of a call that is answered at once, so that a stopped server does not take all the time.
 _TRY_SECONDS = 2.0
 _SLOW_TRY_SECONDS = 5.0
+# A server that was too slow gets twice the time next. Otherwise no try would outlast a long queue,
+# and the retries would keep that queue long.
+_GROWN_TRY_SECONDS_MAX = 16.0
 HEALTH_SECONDS = 15.0  # for GetHealth, which waits for heartbeats, elections and other metaservers
 _REFRESH_TRY_SECONDS = 1.0
 _PAUSE_SECONDS = 0.05
@@ -175,6 +178,7 @@ class _Attempts:
         self._try_seconds = _SLOW_TRY_SECONDS if method in _SLOW_METHODS else _TRY_SECONDS
         self._try_seconds_min = HEALTH_SECONDS if method == "GetHealth" else 0.001
         self._began = 0.0
+        self._grown_seconds: dict[str, float] = {}  # by address
         self._backoff = Backoff(_PAUSE_SECONDS, _PAUSE_SECONDS_MAX, factor=1.5)
         self._busy_backoff = Backoff(2 * _PAUSE_SECONDS, _BUSY_PAUSE_SECONDS_MAX)
         self._hints = 0
@@ -182,13 +186,12 @@ class _Attempts:
         self._asked: set[str] = set()
         self._refusals: dict[str, CurveError] = {}  # by who refused
 
-    def try_seconds(self) -> float:
+    def try_seconds(self, address: str) -> float:
         self._began = clock.monotonic()
         if self._is_long:
             return _LONG_TRY_SECONDS
-        return max(
-            self._try_seconds_min, min(self._try_seconds, self._deadline - clock.monotonic())
-        )
+        seconds = self._grown_seconds.get(address, self._try_seconds)
+        return max(self._try_seconds_min, min(seconds, self._deadline - clock.monotonic()))
 
     def pause_after(self, address: str, error: CurveError) -> float:
         """Seconds to wait before the next try. Raises when there is no next."""
@@ -208,6 +211,9 @@ class _Attempts:
         if isinstance(error, CurveTimeoutError) and error.remedy:
             self._unfinished = error  # the leader itself said why
         now = clock.monotonic()
+        given = self._grown_seconds.get(address, self._try_seconds)
+        if now - self._began > given / 3 and error is not self._unfinished:
+            self._grown_seconds[address] = min(2 * given, _GROWN_TRY_SECONDS_MAX)
         if self._is_long and now - self._began > self._timeout:
             self._deadline = now + self._timeout  # it was served until now
         left = self._deadline - now
@@ -277,7 +283,7 @@ class MetaClient:
             address = self._route.current
             try:
                 stub = self._stub(address)
-                answer = getattr(stub, method)(request, timeout=attempts.try_seconds())
+                answer = getattr(stub, method)(request, timeout=attempts.try_seconds(address))
             except grpc.RpcError as error:
                 failure = from_rpc_error(error, address)
             else:
@@ -399,7 +405,7 @@ class AsyncMetaClient:
             address = self._route.current
             try:
                 stub = self._stub(address)
-                return await getattr(stub, method)(request, timeout=attempts.try_seconds())
+                return await getattr(stub, method)(request, timeout=attempts.try_seconds(address))
             except grpc.RpcError as error:
                 failure = from_rpc_error(error, address)
             await asyncio.sleep(attempts.pause_after(address, failure))

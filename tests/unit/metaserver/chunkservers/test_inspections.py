@@ -125,14 +125,25 @@ def test_a_check_lasts_as_long_as_it_is_served() -> None:
     route = meta_client._Route(meta_client.KnownMetaservers(["a:1", "b:1"]))
     attempts = meta_client._Attempts(route, "CheckCopyset", 30.0)
     lost = UnavailableError("a:1 cannot be reached.")
-    assert attempts.try_seconds() == 24 * 3600
+    assert attempts.try_seconds("a:1") == 24 * 3600
     advance(5000)  # it was reading all that time
     assert attempts.pause_after("a:1", lost) < 1
     for _ in range(6):
-        attempts.try_seconds()
+        attempts.try_seconds("a:1")
         advance(4)
         attempts.pause_after("b:1", lost)
-    attempts.try_seconds()
+    attempts.try_seconds("a:1")
     advance(7)
     with pytest.raises(UnavailableError, match="No metaserver served the request within 30 s"):
         attempts.pause_after("a:1", lost)
+
+
+def test_only_the_metaserver_that_was_slow_gets_more_time() -> None:
+    route = meta_client._Route(meta_client.KnownMetaservers(["a:1", "b:1"]))
+    attempts = meta_client._Attempts(route, "HoldName", 100.0)
+    for seconds in (2, 4, 8, 16, 16):
+        assert attempts.try_seconds("a:1") == seconds
+        advance(seconds)
+        attempts.pause_after("a:1", UnavailableError("a:1 does not answer."))
+        assert attempts.try_seconds("b:1") == 2
+        attempts.pause_after("b:1", UnavailableError("b:1 cannot be reached."))
