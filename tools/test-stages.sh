@@ -234,7 +234,7 @@ install_programs_for() {
   install_minio
   [[ $* != *unit* ]] || install_seaweedfs
   [[ $* != *cluster* ]] || install_chromium
-  [[ $* != *@(unit|cluster)* ]] || tools/install-deps systemd
+  [[ $* != *@(unit|cluster)* ]] || tools/install-deps systemd groff-base
   [[ $* != *@(deploy|nodes)* ]] || install_helm
   [[ $* != *nodes* ]] || PYTHONPATH=tests "$bin/python" -P -m harness.kubernetes.small.control_plane
   [[ $* != *@(csi|deploy)* ]] || install_promtool

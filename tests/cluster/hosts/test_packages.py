@@ -115,6 +115,7 @@ def test_a_mounted_volume_outlasts_restarts_an_upgrade_and_the_removal(three, de
     for host in three:
         install(host, debs[0])
     assert "complete -o" in one.run("cat /usr/share/bash-completion/completions/curve")
+    assert "/usr/share/man/man1/curve-volume-create.1.gz" in one.run("dpkg -L curve")
     writer = form_cluster(three, CURVE)
     for order in ("restart", "kill --kill-who=main --signal=KILL", "try-restart"):
         before = one.run("systemctl show -p MainPID curve-agent")

@@ -43,36 +43,36 @@ def _commands(group: Any, name: str) -> Iterator[tuple[str, Any]]:
             yield f"{name} {verb}", command
 
 
-def _paragraphs(name: str, command: Any) -> list[str]:
+def paragraphs(name: str, command: Any) -> list[str]:
     return described(command.help, code(name), "Give its function a docstring.").split("\n\n")
 
 
 def _section(name: str, command: Any) -> str:
     parameters = [parameter for parameter in command.params if not parameter.hidden]
-    usages = [_usage(parameter) for parameter in parameters]
+    usages = [usage(parameter) for parameter in parameters]
     cluster = {f"[{option}]" for option in _CLUSTER}
     if cluster.issubset(usages):
-        usages = [*(usage for usage in usages if usage not in cluster), "[CLUSTER]"]
-    words = [name, *(usage.replace(" ", "\0") for usage in usages)]
+        usages = [*(each for each in usages if each not in cluster), "[CLUSTER]"]
+    words = [name, *(each.replace(" ", "\0") for each in usages)]
     synopsis = textwrap.fill(
         " ".join(words), 110, subsequent_indent="    ", break_on_hyphens=False
     ).replace("\0", " ")
     parts = [f"### {name}", f"```\n{synopsis}\n```"]
     parts += [
-        textwrap.fill(text, 120, break_on_hyphens=False) for text in _paragraphs(name, command)
+        textwrap.fill(text, 120, break_on_hyphens=False) for text in paragraphs(name, command)
     ]
     rows = [
-        f"- {code(_spelling(parameter))}{_default(parameter)}: "
+        f"- {code(spelling(parameter))}{default(parameter)}: "
         + " ".join(prose(parameter.help).split())
         for parameter in parameters
-        if parameter.help and _spelling(parameter) not in _SHARED
+        if parameter.help and spelling(parameter) not in _SHARED
     ]
     if rows:
         parts.append("\n".join(rows))
     return "\n\n".join(parts)
 
 
-def _spelling(parameter: Any) -> str:
+def spelling(parameter: Any) -> str:
     if parameter.param_type_name == "argument":
         return str(parameter.metavar or parameter.name.upper() + "..." * (parameter.nargs < 0))
     flags = "|".join([*parameter.opts, *parameter.secondary_opts])
@@ -84,12 +84,12 @@ def _spelling(parameter: Any) -> str:
     return f"{flags} {parameter.metavar or ('N' if is_number else parameter.name.upper())}"
 
 
-def _usage(parameter: Any) -> str:
-    text = _spelling(parameter) if parameter.required else f"[{_spelling(parameter)}]"
+def usage(parameter: Any) -> str:
+    text = spelling(parameter) if parameter.required else f"[{spelling(parameter)}]"
     return f"{text}..." if parameter.multiple and ",..." not in text else text
 
 
-def _default(parameter: Any) -> str:
+def default(parameter: Any) -> str:
     value = parameter.default
     if parameter.required or not value:
         return ""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import socket
-from collections.abc import Container
+from collections.abc import Container, Iterator
 from typing import Any, Literal, get_args, get_origin, get_type_hints
 
 from pydantic import AwareDatetime, BaseModel
@@ -59,34 +59,40 @@ _BOUNDS = {
     "max_length": "at most {} characters",
 }
 
+SERVICES: dict[str, type[ServiceSettings]] = {
+    "metaserver": MetaserverSettings,
+    "chunkserver": ChunkserverSettings,
+    "agent": AgentSettings,
+    "csi": CsiSettings,
+    "share-server": ShareServerSettings,
+    "worker": WorkerSettings,
+    "gateway": GatewaySettings,
+}
+
 
 def blocks() -> dict[str, str]:
     shared = ServiceSettings.model_fields
     return {
         "settings/shared": _table(ServiceSettings, ()),
-        "settings/metaserver": _table(MetaserverSettings, shared),
         "settings/members": _table(MemberSettings, ()),
-        "settings/chunkserver": _table(ChunkserverSettings, shared),
         "settings/store-options": _table(StoreOptions, ()),
-        "settings/agent": _table(AgentSettings, shared),
-        "settings/csi": _table(CsiSettings, shared),
-        "settings/share-server": _table(ShareServerSettings, shared),
-        "settings/worker": _table(WorkerSettings, shared),
-        "settings/gateway": _table(GatewaySettings, shared),
+        **{f"settings/{name}": _table(model, shared) for name, model in SERVICES.items()},
     }
 
 
 def _table(model: type[BaseModel], left_out: Container[str]) -> str:
+    return table(("key", "type", "default", "meaning"), list(rows(model, left_out)))
+
+
+def rows(model: type[BaseModel], left_out: Container[str]) -> Iterator[tuple[str, str, str, str]]:
     hints = get_type_hints(model, include_extras=True)
-    rows = []
     for key, field in model.model_fields.items():
         if key in left_out:
             continue
         remedy = "Give its Field a description."
         meaning = described(field.description, f"{model.__name__}.{key}", remedy)
         kind, default = _type(hints[key], field), _default(hints[key], field)
-        rows.append((code(key), kind, default, meaning))
-    return table(("key", "type", "default", "meaning"), rows)
+        yield code(key), kind, default, meaning
 
 
 def _type(hint: Any, field: FieldInfo) -> str:
