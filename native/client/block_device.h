@@ -48,7 +48,7 @@ class BlockDevice {
  public:
   virtual void submit(IoRequest* request) = 0;  // never blocks; done later from the loop. Virtual:
                                                 // once per request of an export.
-  virtual uint64_t size_bytes() const = 0;      // may grow
+  virtual uint64_t size_bytes() const = 0;      // a multiple of 512; may grow
   virtual bool read_only() const = 0;
   virtual ~BlockDevice() = default;
 };

@@ -120,7 +120,7 @@ Result<VolumeMap> decode_volume_map(std::span<const std::byte> bytes) {
   if (region_shift >= 32 ||
       (map.layout.region_chunks = 1u << region_shift) > base::kRegionChunksMax)
     return malformed("the size of a region is out of range");
-  if (map.size_bytes % kSectorBytes != 0 || map.size_bytes / kChunkBytes >= UINT32_MAX)
+  if (map.size_bytes % 512 != 0 || map.size_bytes / kChunkBytes >= UINT32_MAX)
     return malformed("the size is out of range");
   if (map.volume == 0) return malformed("no volume id");
   if (pool > UINT32_MAX) return malformed("the pool id is out of range");

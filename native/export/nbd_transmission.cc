@@ -234,9 +234,7 @@ void NbdSession::submit(NbdRequest* request) {
       const uint64_t end =
           request->asked_offset + std::min<uint64_t>(request->asked_bytes, kStatusBytesMax);
       request->offset_bytes = first;
-      request->bytes = std::min((end + kSectorBytes - 1) / kSectorBytes * kSectorBytes,
-                                export_.device->size_bytes()) -
-                       first;
+      request->bytes = (end + kSectorBytes - 1) / kSectorBytes * kSectorBytes - first;
       request->data.push_back(pool_.take((request->bytes / kSectorBytes + 7) / 8));
       request->status_bits = reinterpret_cast<uint8_t*>(request->data[0].data());
     }
