@@ -11,6 +11,7 @@ from libcpp.vector cimport vector
 
 from curve_py._native.common cimport Code, Error, Outcome, code_number
 
+from os import fsencode
 from threading import main_thread
 from uuid import UUID
 
@@ -65,6 +66,16 @@ cdef extern from "native/export/nvme/config.h" namespace "curve::exports::nvme" 
         uint64_t connections, commands, errors, read_bytes, written_bytes, refusals, digest_errors
 
 
+cdef extern from "native/export/vhost/config.h" namespace "curve::exports::vhost" nogil:
+    cdef cppclass DiskOptions:
+        string serial
+        uint32_t sector_bytes
+        cbool read_only
+    cdef struct VhostStats "curve::exports::vhost::Stats":
+        uint64_t connections, queues, inflight, connections_total, reads, writes, discards, zeroes, flushes
+        uint64_t bytes_read, bytes_written, errors, resubmitted, faults
+
+
 cdef extern from "native/export/volume_node.h" namespace "curve::exports" nogil:
     cdef cppclass Completion:
         uint64_t ticket
@@ -101,6 +112,8 @@ cdef extern from "native/export/volume_node.h" namespace "curve::exports" nogil:
         void nvme_remove(const string& nqn)
         vector[SubsystemStatus] nvme_status()
         TargetStats nvme_stats()
+        VhostStats vhost_stats(uint64_t server)
+        void vhost_close(uint64_t server)
         int fuse_fd(uint64_t fuse)
         void fuse_grew(uint64_t fuse)
         cbool fuse_ended(uint64_t fuse)
@@ -139,6 +152,8 @@ cdef extern from "curve_py/_native/volume_glue.h" namespace "curve::glue" nogil:
     cbool node_nbd_listen(CVolumeNode& node, const string& address, string& bound, uint64_t& into, Error& error)
     cbool node_nvme_listen(CVolumeNode& node, const string& address, cbool knows_all, string& bound, Error& error)
     void set_uuid(SubsystemConfig& config, const char* bytes)
+    cbool node_vhost_listen(CVolumeNode& node, const string& path, uint64_t volume, const DiskOptions& options, uint64_t& into,
+                            Error& error)
     cbool node_fuse_start(CVolumeNode& node, uint64_t volume, const string& uuid, cbool read_only, int fd, uint64_t& into,
                           Error& error)
     cbool node_fuse_attach(CVolumeNode& node, uint64_t fuse, const string& uuid, cbool read_only, uint32_t sector_bytes, cbool partitions, uint32_t& into, Error& error)
@@ -499,6 +514,36 @@ cdef class VolumeNode:
         with nogil:
             stats = node.nvme_stats()
         return stats
+
+    def vhost_listen(self, str path, uint64_t volume, bint read_only, str serial, uint32_t sector_bytes):
+        """The vhost-user-blk server. It repeats the open requests of its predecessor, which must be fenced by now."""
+        cdef CVolumeNode* node = self._open()
+        cdef string text = fsencode(path)
+        cdef DiskOptions options
+        cdef uint64_t server = 0
+        cdef Error error
+        cdef cbool good
+        options.serial = serial.encode()
+        options.sector_bytes = sector_bytes
+        options.read_only = read_only
+        with nogil:
+            good = node_vhost_listen(node[0], text, volume, options, server, error)
+        if not good:
+            raise native_error(code_number(error.code), error.message.decode(errors="replace"))
+        return server
+
+    def vhost_stats(self, uint64_t server):
+        cdef CVolumeNode* node = self._open()
+        cdef VhostStats stats
+        with nogil:
+            stats = node.vhost_stats(server)
+        return stats
+
+    def vhost_close(self, uint64_t server):
+        """Hangs up at once, and leaves the requests in flight to the next server."""
+        cdef CVolumeNode* node = self._open()
+        with nogil:
+            node.vhost_close(server)
 
     def fuse_start(self, uint64_t volume, str uuid, bint read_only, int fd=-1):
         """The export. `fd` (taken over): of a file system that an earlier process began."""

@@ -36,6 +36,11 @@ inline bool node_nvme_listen(exports::VolumeNode& node, const std::string& addre
 inline void set_uuid(exports::nvme::SubsystemConfig& config, const char* bytes) {
   std::memcpy(config.uuid.data(), bytes, config.uuid.size());
 }
+inline bool node_vhost_listen(exports::VolumeNode& node, const std::string& path, uint64_t volume,
+                              const exports::vhost::DiskOptions& options, uint64_t& into,
+                              Error& error) {
+  return take(node.vhost_listen(path, volume, options), into, error);
+}
 inline bool node_fuse_start(exports::VolumeNode& node, uint64_t volume, const std::string& uuid,
                             bool read_only, int fd, uint64_t& into, Error& error) {
   return take(node.fuse_start(volume, uuid, read_only, fd), into, error);

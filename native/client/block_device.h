@@ -50,6 +50,9 @@ class BlockDevice {
                                                 // once per request of an export.
   virtual uint64_t size_bytes() const = 0;      // a multiple of 512; may grow
   virtual bool read_only() const = 0;
+  // The owner of a request in flight gives it up: its memory is not touched any more. What is under
+  // way goes on, and `done` is called as ever.
+  virtual void disown(IoRequest* request) = 0;
   virtual ~BlockDevice() = default;
 };
 

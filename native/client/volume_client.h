@@ -103,10 +103,9 @@ class VolumeClient final : public BlockDevice {
                                             const ClientOptions& options = {});
   ~VolumeClient() override;  // after close() has ended (or Loop::abandon)
   void submit(IoRequest* request) override;
-  // The owner of a request in flight gives it up: its memory is not touched any more. What is under
-  // way goes on; what still waited for room is dropped (kCancelled). `done` is called as ever.
-  // A flush waits for the changes among them: nobody else can know when they end.
-  void disown(IoRequest* request);
+  // What still waited for room is dropped (kCancelled). A flush waits for the disowned changes:
+  // nobody else can know when they end.
+  void disown(IoRequest* request) override;
   uint64_t size_bytes() const override;
   bool read_only() const override;
   void update_map(VolumeMap map);  // newer version: size, routes, limits; same volume and epoch

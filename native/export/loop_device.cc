@@ -17,6 +17,7 @@
 #include <utility>
 
 #include "native/export/apart.h"
+#include "native/export/descriptor.h"
 #include "native/export/fuse_protocol.h"
 
 namespace curve::exports {
@@ -25,20 +26,6 @@ namespace {
 constexpr std::string_view kIdentity = "curve:";
 constexpr int kTriesMax = 100;
 constexpr useconds_t kPauseUs = 10'000;
-
-class Descriptor {
- public:
-  explicit Descriptor(int fd) : fd_(fd) {}
-  ~Descriptor() {
-    if (fd_ >= 0) close(fd_);
-  }
-  Descriptor(const Descriptor&) = delete;
-  Descriptor& operator=(const Descriptor&) = delete;
-  operator int() const { return fd_; }
-
- private:
-  int fd_;
-};
 
 std::string path_of(uint32_t number) { return "/dev/loop" + std::to_string(number); }
 

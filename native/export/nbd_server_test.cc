@@ -269,6 +269,7 @@ TEST_F(NbdServerTest, OptionsAreNotAnsweredFasterThanRepliesAreRead) {
   struct Asked final : client::BlockDevice {
     void submit(client::IoRequest*) override { ADD_FAILURE(); }
     uint64_t size_bytes() const override { return ++times, kDeviceBytes; }
+    void disown(client::IoRequest*) override {}
     bool read_only() const override { return false; }
     mutable uint64_t times = 0;
   } asked;

@@ -14,6 +14,7 @@
 #include "native/export/loop_device.h"
 #include "native/export/nvme/target.h"
 #include "native/export/ublk_control.h"
+#include "native/export/vhost/server.h"
 #include "native/io/adopt.h"
 #include "native/io/loop_thread.h"
 
@@ -50,6 +51,11 @@ struct UblkDevice {
   uint32_t number = 0;
 };
 
+struct VhostExport {
+  std::unique_ptr<vhost::Server> server;
+  uint64_t volume = 0;
+};
+
 // One loop thread with its buffers, its volumes and their exports. Shards share nothing.
 struct Shard {
   std::unique_ptr<io::LoopThread> thread;
@@ -59,6 +65,7 @@ struct Shard {
   std::map<uint64_t, std::unique_ptr<FuseExport>> fuses;              // loop thread only
   std::map<uint64_t, std::unique_ptr<NbdDevice>> nbds;                // loop thread only
   std::map<uint64_t, UblkDevice> ublks;                               // loop thread only
+  std::map<uint64_t, VhostExport> vhosts;                             // loop thread only
   std::unique_ptr<nvme::Target> target;                               // loop thread only
   base::List<ControlIo> running;  // loop thread only; of submit()
   uint64_t last_id = 0;           // loop thread only
@@ -203,6 +210,7 @@ Outcome VolumeNode::update_map(uint64_t volume, std::span<const std::byte> bytes
     if (!open) return;
     open->update_map(std::move(*map));
     shard.target->announce_size(*open);
+    for (const auto& [id, each] : shard.vhosts) each.server->announce_size();
   });
   return {};
 }
@@ -220,6 +228,8 @@ void VolumeNode::close_volume(uint64_t volume) {
     client::VolumeClient* open = shard.find(volume);
     if (!open) return ended();
     shard.target->deactivate(*open);
+    // A guest must not see the errors with which the close ends its requests (R22).
+    std::erase_if(shard.vhosts, [&](const auto& each) { return each.second.volume == volume; });
     open->close([&shard, volume, ended] {
       // Not from inside its own callback.
       shard.thread->call([&shard, volume, ended] {
@@ -441,6 +451,36 @@ nvme::TargetStats VolumeNode::nvme_stats() const {
   Shard& shard = state_->first();
   shard.wait([&] { out = shard.target->stats(); });
   return out;
+}
+
+// ---- vhost-user ----
+
+Result<uint64_t> VolumeNode::vhost_listen(const std::string& path, uint64_t volume,
+                                          const vhost::DiskOptions& options) {
+  Result<uint64_t> out = Error{Code::kNotFound, "no such volume"};
+  Shard& shard = state_->of(volume);
+  shard.wait([&] {
+    client::VolumeClient* device = shard.find(volume);
+    if (!device) return;
+    auto server = vhost::Server::listen(shard.thread->loop(), path, *device, options);
+    if (!server) {
+      out = server.error();
+      return;
+    }
+    out = shard.new_id();
+    shard.vhosts[*out] = {std::move(*server), volume};
+  });
+  return out;
+}
+
+vhost::Stats VolumeNode::vhost_stats(uint64_t server) const {
+  return state_->ask(&Shard::vhosts, server, vhost::Stats{},
+                     [](auto& each) { return each.server->stats(); });
+}
+
+void VolumeNode::vhost_close(uint64_t server) {
+  Shard& shard = state_->of(server);
+  shard.wait([&] { shard.vhosts.erase(server); });
 }
 
 // ---- FUSE ----

@@ -1,8 +1,8 @@
-// Open volumes and their exports (NBD, NVMe, ublk, FUSE with loop devices) on native loop threads,
-// for a process whose control is elsewhere (Python). Data never passes through the control thread:
-// requests name memory of the caller, completions come back by an event queue or by waking a
-// waiter. Thread: methods may be called from any thread; those that say so block (without holding
-// anything the loop needs).
+// Open volumes and their exports (NBD, NVMe, vhost-user, ublk, FUSE with loop devices) on native
+// loop threads, for a process whose control is elsewhere (Python). Data never passes through the
+// control thread: requests name memory of the caller, completions come back by an event queue or by
+// waking a waiter. Thread: methods may be called from any thread; those that say so block (without
+// holding anything the loop needs).
 #pragma once
 
 #include <cstdint>
@@ -17,6 +17,7 @@
 #include "native/export/nbd_server.h"
 #include "native/export/nvme/config.h"
 #include "native/export/ublk_export.h"
+#include "native/export/vhost/config.h"
 
 namespace curve::exports {
 
@@ -74,6 +75,12 @@ class VolumeNode {
   void nvme_remove(const std::string& nqn);
   std::vector<nvme::SubsystemStatus> nvme_status() const;
   nvme::TargetStats nvme_stats() const;
+
+  // A vhost-user-blk server of one volume; see vhost/server.h. close_volume() closes it too.
+  Result<uint64_t> vhost_listen(const std::string& path, uint64_t volume,
+                                const vhost::DiskOptions& options);
+  vhost::Stats vhost_stats(uint64_t server) const;
+  void vhost_close(uint64_t server);  // neither waits for requests nor fails them
 
   // A volume as a block device (fuse_export.h, loop_device.h). `fd` -1: a new file system;
   // otherwise the descriptor of one that an earlier process began, which is owned and continued.

@@ -11,5 +11,7 @@ namespace curve::io {
 
 // `fd` is owned from now on. `peer` is what logs call the other side.
 Stream* adopt_stream(Loop& loop, int fd, std::string peer);
+// The reverse, for messages that carry descriptors. The stream keeps owning its socket.
+int descriptor_of(const Stream& stream);
 
 }  // namespace curve::io

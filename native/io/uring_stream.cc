@@ -41,6 +41,8 @@ StreamBackend* LoopBackend::make_stream(int fd) {
   return stream;
 }
 
+int descriptor_of(const Stream& stream) { return stream.backend->fd; }
+
 Stream* adopt_stream(Loop& loop, int fd, std::string peer) {
   StreamBackend* stream = loop.backend()->make_stream(fd);
   stream->peer = std::move(peer);

@@ -13,6 +13,7 @@ curve_fuzz(requests_fuzz DEPS copyset replica chunkstore raft wal wire io_sim ba
 curve_fuzz(image_fuzz DEPS copyset replica chunkstore raft wal wire io_sim base)
 curve_fuzz(nbd_fuzz DEPS export client wire io_sim base)
 curve_fuzz(nvme_fuzz DEPS nvme client wire io_sim base)
+curve_fuzz(virtqueue_fuzz DEPS virtio)
 curve_fuzz(stores_fuzz DEPS copyset replica chunkstore raft wal wire io_sim base)
 curve_fuzz(replies_fuzz DEPS client wire io_sim base)
 curve_fuzz(metaservers_fuzz DEPS metanode replica raft wal wire io_sim base)

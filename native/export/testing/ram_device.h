@@ -28,6 +28,7 @@ class RamDevice final : public client::BlockDevice {
     queue_.push_back(request);
     if (!hold) loop_.arm(&timer_, loop_.now_ns());
   }
+  void disown(client::IoRequest*) override {}  // only submit() touches a request's memory
   uint64_t size_bytes() const override { return data_.size(); }
   bool read_only() const override { return read_only_; }
 
