@@ -45,7 +45,8 @@ class DeviceLinks:
         self._folder.mkdir(parents=True, exist_ok=True)
         self._folder.chmod(0o755)
         parts = partitions.listed(device)
-        targets = {name: device} | {f"{name}-part{n}": path for n, path in parts.items()}
+        # The volume's own link comes last, because the boot waits only for that one.
+        targets = {f"{name}-part{n}": path for n, path in parts.items()} | {name: device}
         for link, target in targets.items():
             fresh = self.path(f".{uuid}")
             fresh.unlink(missing_ok=True)

@@ -318,6 +318,9 @@ def main() -> int:
     is_keeper = any(word.partition("=")[0] == "--keep" for word in arguments)
     if {"-h", "--help"} & set(arguments) and not is_keeper:
         os.execv(sys.executable, [sys.executable, "-m", WORKER_MODULE, *arguments])
+    if "--wait" in arguments:
+        arguments.remove("--wait")
+        os.execv(sys.executable, [sys.executable, "-m", "node_agent.readiness", *arguments])
     # Inherited by a worker, but for the locking: the kernel may wait for it to write while it is
     # still starting. It says itself what is missing.
     memory.prepare()

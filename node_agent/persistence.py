@@ -46,11 +46,11 @@ class Persistence:
 
     def __init__(self, devices: Devices, settings: AgentSettings, credential: Credential) -> None:
         self._devices, self._credential, self._node_id = devices, credential, settings.node_id
-        self._folder = settings.directory / "persistent"
+        self._folder = settings.persistent_folder
         self._links = DeviceLinks(settings.device_links)
         self._entries: dict[str, _Entry] = {}  # by UUID
         self._reasons: dict[str, str] = {}  # why one has no device, by UUID
-        self._restoring: list[asyncio.Task[None]] = []
+        self._restoring: dict[str, asyncio.Task[None]] = {}  # by UUID
         self._writing = asyncio.Lock()
 
     def resume(self) -> None:
@@ -63,12 +63,12 @@ class Persistence:
                 _log.error("a persistent volume cannot be read", extra=extra)
                 continue
             self._entries[entry.volume_uuid] = entry
-            self._restoring.append(asyncio.create_task(self._restore(entry)))
+            self._restoring[entry.volume_uuid] = asyncio.create_task(self._restore(entry))
 
     async def stop_restoring(self) -> None:
-        for task in self._restoring:
+        for task in self._restoring.values():
             task.cancel()
-        await asyncio.gather(*self._restoring, return_exceptions=True)
+        await asyncio.gather(*self._restoring.values(), return_exceptions=True)
 
     async def close(self) -> None:
         """After the devices have gone."""
@@ -123,6 +123,7 @@ class Persistence:
                 link=str(self._links.path(entry.name)),
                 volume_name=entry.name,
                 reason=self._reasons.get(uuid, "It is being attached."),
+                given_up=uuid not in self._restoring or self._restoring[uuid].done(),
             )
             for uuid, entry in self._entries.items()
             if uuid not in served

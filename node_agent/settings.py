@@ -90,3 +90,7 @@ class AgentSettings(ServiceSettings):
     @property
     def control_socket(self) -> Path:
         return (self.socket or self.directory / "agent.sock").absolute()
+
+    @property
+    def persistent_folder(self) -> Path:
+        return self.directory / "persistent"

@@ -32,10 +32,12 @@ from curve_py.local.processes import clean_environment, console_script
 
 USER = "curve"
 _STOP_SECONDS = 30
+_TARGET = "curve-volumes.target"
 # The files of curve_py/host/system: where each is installed, and its mode.
 _SYSTEM_FILES = {
     "needrestart.conf": ("etc/needrestart/conf.d/curve.conf", 0o644),
     "curve-fstab": ("etc/systemd/system-generators/curve-fstab", 0o755),
+    "curve-volumes": ("etc/systemd/system-generators/curve-volumes", 0o755),
 }
 
 
@@ -211,6 +213,11 @@ class Services:
             run_program("systemctl", "stop", unit_name(service), check=self.is_active(service))
 
     def remove_units(self) -> None:
+        if self.uses_systemd:  # the target last, because an interrupted wait starts it
+            for verb in ("stop", "reset-failed"):
+                run_program("systemctl", verb, unit_name("volumes-wait"), check=False)
+            run_program("systemctl", "stop", _TARGET, check=False)
+        (self._layout.units_dir / _TARGET).unlink(missing_ok=True)
         for unit in self._layout.units_dir.glob("curve-*.service"):
             unit.unlink()
         for folder in self._layout.units_dir.glob("curve-*.service.d"):

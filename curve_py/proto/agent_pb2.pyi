@@ -136,14 +136,16 @@ class ListDevicesResponse(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., devices: _Optional[_Iterable[_Union[Device, _Mapping]]] = ..., version: _Optional[str] = ..., shares: _Optional[_Iterable[_Union[RoutedShare, _Mapping]]] = ..., missing: _Optional[_Iterable[_Union[MissingDevice, _Mapping]]] = ...) -> None: ...
 
 class MissingDevice(_message.Message):
-    __slots__ = ("link", "volume_name", "reason")
+    __slots__ = ("link", "volume_name", "reason", "given_up")
     LINK_FIELD_NUMBER: _ClassVar[int]
     VOLUME_NAME_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    GIVEN_UP_FIELD_NUMBER: _ClassVar[int]
     link: str
     volume_name: str
     reason: str
-    def __init__(self, link: _Optional[str] = ..., volume_name: _Optional[str] = ..., reason: _Optional[str] = ...) -> None: ...
+    given_up: bool
+    def __init__(self, link: _Optional[str] = ..., volume_name: _Optional[str] = ..., reason: _Optional[str] = ..., given_up: _Optional[bool] = ...) -> None: ...
 
 class RouteShareRequest(_message.Message):
     __slots__ = ("volume_id",)

@@ -202,7 +202,7 @@ def test_a_partitioned_image_comes_back_under_its_name(cluster, nodes, name, tmp
     assert not os.listdir(link.parent)
     cluster.curve("volume", "rename", name, f"{name}-renamed")
     node.start()
-    eventually(Path(f"{link}-part2").exists)
+    assert node.wait_for_volumes().returncode == 0
     point = node.mount(f"{link}-part2")
     assert (point / "file").read_text() == "kept"
     node.unmount(point)
@@ -226,7 +226,9 @@ def test_a_start_takes_neither_a_used_volume_nor_a_namesake(
         device = attach(cluster, second, name)["device"]
     first.start()
     reason = "attached exclusive" if meanwhile == "attached" else "no volume"
-    eventually(lambda: reason in first.agent.list().missing[0].reason)
+    waited = first.wait_for_volumes()
+    assert waited.returncode == 1
+    assert re.search(f"{name} is not ready: .*{reason}", waited.stderr)
     assert name in first.curve(cluster, "volume", "attachments").stdout
     assert not first.agent.list().devices
     if meanwhile == "attached":

@@ -13,6 +13,7 @@ from pathlib import Path
 import httpx
 import pytest
 from cluster.hosts.machines import Machine
+from harness.paths import ROOT
 from harness.wait import eventually
 
 from curve_py.access.certificates import create_authority
@@ -265,5 +266,5 @@ def test_a_repeated_command_never_initializes_what_was_lost(first, second, tmp_p
 @pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="systemd is not installed")
 def test_systemd_accepts_the_written_units(first):
     units = [str(unit).replace("@", "@1") for unit in first.layout.units_dir.glob("*.service")]
-    assert len(units) == 6
+    assert len(units) == len(list((ROOT / "deploy/systemd").glob("*.service")))
     assert "curve-" not in run_program("systemd-analyze", "verify", *units).stderr

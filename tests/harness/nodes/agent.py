@@ -69,6 +69,13 @@ class Node:
         self.uuids: list[str] = []  # of volumes that `loops` looks for
         self.start()
 
+    def wait_for_volumes(self) -> subprocess.CompletedProcess[str]:
+        program = Path(sys.executable).parent / "curve-agent"
+        command = [program, "--wait", "--config", self.directory / "agent.toml"]
+        return subprocess.run(
+            command, capture_output=True, text=True, timeout=WAIT_SECONDS, check=False
+        )
+
     def start(self, prefix: Sequence[str] = ()) -> None:
         program = Path(sys.executable).parent / "curve-agent"
         command = [*prefix, program, "--config", str(self.directory / "agent.toml")]

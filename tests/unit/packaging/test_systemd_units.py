@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from harness.paths import ROOT
 
-UNITS = sorted((ROOT / "deploy/systemd").glob("*.service"))
+UNITS = sorted((ROOT / "deploy/systemd").iterdir())
 
 
 @pytest.mark.system
