@@ -17,7 +17,6 @@ import logging
 import os
 import secrets
 import stat
-import sys
 import threading
 import time
 from collections.abc import Iterator
@@ -35,9 +34,9 @@ from curve_py.errors import (
 from curve_py.host.doctor import probe_ublk
 from curve_py.host_errors import host_error
 from curve_py.linux import block_device, kernel_ublk
+from curve_py.linux.device_users import unused_command
 from curve_py.linux.kernel_ublk import Feature, block_entry, character_entry
 from curve_py.proto import agent_pb2 as pb
-from node_agent import device_users
 from node_agent.handover import Holder
 from node_agent.kinds import Keep, Kind, Shape
 from node_agent.programs import succeeds
@@ -190,7 +189,7 @@ class UblkKind(Kind):
             return True
         if Feature.SAFE_STOP_DEV in info.features:
             return kernel_ublk.stop_if_unused(number)
-        return succeeds(sys.executable, "-IS", device_users.__file__, self.path(number))
+        return succeeds(*unused_command(self.path(number)))
 
     def remove_remains(self, record: Record) -> None:
         with contextlib.suppress(CurveError):

@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from curve_py.errors import BusyError, ConflictError, CurveIoError, UnsupportedError
+from curve_py.linux.device_users import describe_users
 from curve_py.linux.programs import run_program
 from curve_py.luks.cryptsetup import LOAD_MODULE, cryptsetup, need_program
 from curve_py.luks.header import HEADER_BYTES, check_size, ensure_header
@@ -135,8 +136,9 @@ def close_mapping(mapping: Mapping, *, deferred: bool = False) -> None:
     done = run_program("dmsetup", "remove", option, mapping.name, check=False)
     if done.returncode and mapping in find_mappings(mapping.volume_uuid):
         said = done.stderr.strip().partition("\n")[0]
+        users = describe_users(os.makedev(mapping.major, mapping.minor))
         raise ConflictError(
-            f"The decrypted device {mapping.device} cannot be closed: {said}.",
+            f"The decrypted device {mapping.device} cannot be closed: {said}. {users}".strip(),
             "Unmount it, and stop the processes that use it. Closing it needs root.",
         )
 
