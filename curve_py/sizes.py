@@ -80,12 +80,27 @@ def parse_sector_size(text: str | int) -> int:
     size_bytes = parse_size(text)
     if size_bytes < SECTOR_BYTES:
         return size_bytes
-    return min(size_bytes + -size_bytes % SECTOR_BYTES, 2**64 - SECTOR_BYTES)
+    return min(round_to_sectors(size_bytes), 2**64 - SECTOR_BYTES)
+
+
+def round_to_sectors(size_bytes: int) -> int:
+    return size_bytes + -size_bytes % SECTOR_BYTES
+
+
+def is_exact_size(size_bytes: int) -> bool:
+    """Whether only a volume with sectors of 512 bytes can have this size."""
+    sectors, rest_bytes = divmod(size_bytes, SECTOR_BYTES)
+    return sectors > 0 and rest_bytes > 0 and rest_bytes % SMALL_SECTOR_BYTES == 0
+
+
+def parse_volume_size(text: str | int) -> int:
+    """Like `parse_sector_size`, but the metaservers decide whether an exact size is rounded."""
+    return size_bytes if is_exact_size(size_bytes := parse_size(text)) else parse_sector_size(text)
 
 
 def grown_size(present_bytes: int, text: str | int) -> int:
     """The size that a resize asks for: "+2G" adds to the present one. Raises InvalidError."""
-    size_bytes = parse_sector_size(text)
+    size_bytes = parse_volume_size(text)
     if not is_increment(text):
         return size_bytes
     if 0 < size_bytes < SECTOR_BYTES:

@@ -54,6 +54,7 @@ POLICY_KEEP_DEFAULT = 7
 # The limits of backups and loads.
 CSI_BACKUP_LABEL = "csi.backup"  # on a snapshot: the repository that its class names
 URL_CHARACTERS_MAX = 4096
+DEVICE_TROUBLES_MAX = 20  # that health shows for one agent
 BACKUPS_KEPT_MAX = 10_000  # by one schedule
 TRANSFER_RATE_MIN = 64 * 1024  # bytes per second, of a rate limit
 

@@ -120,6 +120,7 @@ class Persistence:
         served = {each.record.volume_uuid for each in self._devices.served()}
         return [
             pb.MissingDevice(
+                volume_id=entry.volume_id,
                 link=str(self._links.path(entry.name)),
                 volume_name=entry.name,
                 reason=self._reasons.get(uuid, "It is being attached."),

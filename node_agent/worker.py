@@ -47,6 +47,7 @@ from node_agent.records import Records
 from node_agent.servicer import AgentServicer
 from node_agent.settings import AgentSettings
 from node_agent.share_routes import ShareRoutes
+from node_agent.trouble_reports import TroubleReports
 
 PROGRAM = "curve-agent"
 _THREADS_MAX = 64
@@ -144,6 +145,8 @@ async def serve(
     holding = instance.attach_to(cluster.client)
     devices = Devices(cluster, identity, records, holder, settings.device_type)
     persistence = Persistence(devices, settings, credential)
+    reports = TroubleReports(cluster.client, identity, devices, persistence, records)
+    reporting = asyncio.create_task(reports.run(stop))
     obeying = asyncio.create_task(follow_orders(cluster.client, settings.node_id))
     shares = ShareRoutes(cluster.client, settings)
     refreshing = asyncio.create_task(keep_refreshed(cluster.client, Role.NODE, settings.node_id))
@@ -188,6 +191,7 @@ async def serve(
     finally:
         refreshing.cancel()
         obeying.cancel()
+        reporting.cancel()
         await persistence.stop_restoring()
         if ready is not None:
             ready.cancel()
@@ -197,6 +201,7 @@ async def serve(
         await devices.close()
         with contextlib.suppress(OSError):
             await persistence.close()
+        await reports.withdraw()
         holding.cancel()
         await cluster.close()
         if http is not None:

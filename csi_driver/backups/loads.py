@@ -86,6 +86,8 @@ async def create(
     volume, parameters = load.volume, wanted.parameters
     volume.name, volume.pool_name = name, parameters.pool
     volume.size_bytes = size_of_copy(wanted, view_of(load, wanted.source))
+    if wanted.capacity.required_bytes + parameters.header_bytes <= load.source.size_bytes:
+        volume.exact_size_bytes = load.source.size_bytes
     volume.stripe_unit_bytes = parameters.stripe_unit_bytes or volume.stripe_unit_bytes
     volume.stripe_count = parameters.stripe_count or volume.stripe_count
     # A backup has its own, and an image takes that of the class if there is one.

@@ -136,16 +136,18 @@ class ListDevicesResponse(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., devices: _Optional[_Iterable[_Union[Device, _Mapping]]] = ..., version: _Optional[str] = ..., shares: _Optional[_Iterable[_Union[RoutedShare, _Mapping]]] = ..., missing: _Optional[_Iterable[_Union[MissingDevice, _Mapping]]] = ...) -> None: ...
 
 class MissingDevice(_message.Message):
-    __slots__ = ("link", "volume_name", "reason", "given_up")
+    __slots__ = ("volume_id", "link", "volume_name", "reason", "given_up")
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     LINK_FIELD_NUMBER: _ClassVar[int]
     VOLUME_NAME_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     GIVEN_UP_FIELD_NUMBER: _ClassVar[int]
+    volume_id: int
     link: str
     volume_name: str
     reason: str
     given_up: bool
-    def __init__(self, link: _Optional[str] = ..., volume_name: _Optional[str] = ..., reason: _Optional[str] = ..., given_up: _Optional[bool] = ...) -> None: ...
+    def __init__(self, volume_id: _Optional[int] = ..., link: _Optional[str] = ..., volume_name: _Optional[str] = ..., reason: _Optional[str] = ..., given_up: _Optional[bool] = ...) -> None: ...
 
 class RouteShareRequest(_message.Message):
     __slots__ = ("volume_id",)

@@ -1,5 +1,6 @@
 from curve_py.proto import common_pb2 as _common_pb2
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from collections.abc import Iterable as _Iterable, Mapping as _Mapping
@@ -106,3 +107,45 @@ class OperatorReport(_message.Message):
     findings: _containers.RepeatedCompositeFieldContainer[HealthFinding]
     is_overdue: bool
     def __init__(self, findings: _Optional[_Iterable[_Union[HealthFinding, _Mapping]]] = ..., is_overdue: _Optional[bool] = ...) -> None: ...
+
+class DeviceTrouble(_message.Message):
+    __slots__ = ("kind", "node_id", "volume_id", "volume_name", "path", "reason", "attachment_id")
+    class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        KIND_UNSPECIFIED: _ClassVar[DeviceTrouble.Kind]
+        KIND_LOST: _ClassVar[DeviceTrouble.Kind]
+        KIND_MISSING: _ClassVar[DeviceTrouble.Kind]
+        KIND_WAITING: _ClassVar[DeviceTrouble.Kind]
+        KIND_SILENT: _ClassVar[DeviceTrouble.Kind]
+    KIND_UNSPECIFIED: DeviceTrouble.Kind
+    KIND_LOST: DeviceTrouble.Kind
+    KIND_MISSING: DeviceTrouble.Kind
+    KIND_WAITING: DeviceTrouble.Kind
+    KIND_SILENT: DeviceTrouble.Kind
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_NAME_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    ATTACHMENT_ID_FIELD_NUMBER: _ClassVar[int]
+    kind: DeviceTrouble.Kind
+    node_id: str
+    volume_id: int
+    volume_name: str
+    path: str
+    reason: str
+    attachment_id: int
+    def __init__(self, kind: _Optional[_Union[DeviceTrouble.Kind, str]] = ..., node_id: _Optional[str] = ..., volume_id: _Optional[int] = ..., volume_name: _Optional[str] = ..., path: _Optional[str] = ..., reason: _Optional[str] = ..., attachment_id: _Optional[int] = ...) -> None: ...
+
+class ReportDevicesRequest(_message.Message):
+    __slots__ = ("header", "node_id", "agent_id", "troubles")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    AGENT_ID_FIELD_NUMBER: _ClassVar[int]
+    TROUBLES_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    node_id: str
+    agent_id: str
+    troubles: _containers.RepeatedCompositeFieldContainer[DeviceTrouble]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., node_id: _Optional[str] = ..., agent_id: _Optional[str] = ..., troubles: _Optional[_Iterable[_Union[DeviceTrouble, _Mapping]]] = ...) -> None: ...

@@ -310,7 +310,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class ClusterStatus(_message.Message):
-    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "features_automatic", "copies", "stalls", "long_migrations", "troubled_mirrors", "store_lags", "losses", "operator_report", "policy_troubles")
+    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "features_automatic", "copies", "stalls", "long_migrations", "troubled_mirrors", "store_lags", "losses", "operator_report", "policy_troubles", "device_troubles")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     CHUNKSERVERS_FIELD_NUMBER: _ClassVar[int]
@@ -345,6 +345,7 @@ class ClusterStatus(_message.Message):
     LOSSES_FIELD_NUMBER: _ClassVar[int]
     OPERATOR_REPORT_FIELD_NUMBER: _ClassVar[int]
     POLICY_TROUBLES_FIELD_NUMBER: _ClassVar[int]
+    DEVICE_TROUBLES_FIELD_NUMBER: _ClassVar[int]
     cluster: ClusterInfo
     leader: NodeStatus
     chunkservers: _containers.RepeatedCompositeFieldContainer[Chunkserver]
@@ -379,7 +380,8 @@ class ClusterStatus(_message.Message):
     losses: LossSummary
     operator_report: _health_pb2.OperatorReport
     policy_troubles: _containers.RepeatedCompositeFieldContainer[_policy_pb2.PolicyTrouble]
-    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., features_automatic: _Optional[int] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ..., stalls: _Optional[_Iterable[_Union[VolumeStall, _Mapping]]] = ..., long_migrations: _Optional[_Iterable[str]] = ..., troubled_mirrors: _Optional[_Iterable[_Union[_mirror_pb2.Mirror, _Mapping]]] = ..., store_lags: _Optional[_Iterable[_Union[_health_pb2.StoreLag, _Mapping]]] = ..., losses: _Optional[_Union[LossSummary, _Mapping]] = ..., operator_report: _Optional[_Union[_health_pb2.OperatorReport, _Mapping]] = ..., policy_troubles: _Optional[_Iterable[_Union[_policy_pb2.PolicyTrouble, _Mapping]]] = ...) -> None: ...
+    device_troubles: _containers.RepeatedCompositeFieldContainer[_health_pb2.DeviceTrouble]
+    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., features_automatic: _Optional[int] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ..., stalls: _Optional[_Iterable[_Union[VolumeStall, _Mapping]]] = ..., long_migrations: _Optional[_Iterable[str]] = ..., troubled_mirrors: _Optional[_Iterable[_Union[_mirror_pb2.Mirror, _Mapping]]] = ..., store_lags: _Optional[_Iterable[_Union[_health_pb2.StoreLag, _Mapping]]] = ..., losses: _Optional[_Union[LossSummary, _Mapping]] = ..., operator_report: _Optional[_Union[_health_pb2.OperatorReport, _Mapping]] = ..., policy_troubles: _Optional[_Iterable[_Union[_policy_pb2.PolicyTrouble, _Mapping]]] = ..., device_troubles: _Optional[_Iterable[_Union[_health_pb2.DeviceTrouble, _Mapping]]] = ...) -> None: ...
 
 class PoolCondition(_message.Message):
     __slots__ = ("pool_id", "copysets_degraded", "copysets_at_risk", "copysets_without_leader")
@@ -1283,7 +1285,7 @@ class SetSectorSizeRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., sector_bytes: _Optional[int] = ...) -> None: ...
 
 class CreateVolumeRequest(_message.Message):
-    __slots__ = ("header", "name", "size_bytes", "pool_name", "stripe_unit_bytes", "stripe_count", "labels", "schedules", "sector_bytes")
+    __slots__ = ("header", "name", "size_bytes", "pool_name", "stripe_unit_bytes", "stripe_count", "labels", "schedules", "sector_bytes", "exact_size_bytes")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1300,6 +1302,7 @@ class CreateVolumeRequest(_message.Message):
     LABELS_FIELD_NUMBER: _ClassVar[int]
     SCHEDULES_FIELD_NUMBER: _ClassVar[int]
     SECTOR_BYTES_FIELD_NUMBER: _ClassVar[int]
+    EXACT_SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     size_bytes: int
@@ -1309,7 +1312,8 @@ class CreateVolumeRequest(_message.Message):
     labels: _containers.ScalarMap[str, str]
     schedules: _containers.RepeatedCompositeFieldContainer[_snapshot_pb2.SnapshotSchedule]
     sector_bytes: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., pool_name: _Optional[str] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., sector_bytes: _Optional[int] = ...) -> None: ...
+    exact_size_bytes: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., pool_name: _Optional[str] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., sector_bytes: _Optional[int] = ..., exact_size_bytes: _Optional[int] = ...) -> None: ...
 
 class LoadVolumeRequest(_message.Message):
     __slots__ = ("header", "volume", "source", "content", "share", "data_bytes")
@@ -1386,16 +1390,18 @@ class ListVolumesResponse(_message.Message):
     def __init__(self, volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., next_after_volume_id: _Optional[int] = ...) -> None: ...
 
 class ResizeVolumeRequest(_message.Message):
-    __slots__ = ("header", "name", "volume_id", "size_bytes")
+    __slots__ = ("header", "name", "volume_id", "size_bytes", "exact_size_bytes")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    EXACT_SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     volume_id: int
     size_bytes: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., size_bytes: _Optional[int] = ...) -> None: ...
+    exact_size_bytes: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., size_bytes: _Optional[int] = ..., exact_size_bytes: _Optional[int] = ...) -> None: ...
 
 class DeleteVolumeRequest(_message.Message):
     __slots__ = ("header", "name", "volume_id", "force", "skip_trash")
@@ -1567,7 +1573,7 @@ class VolumeConditions(_message.Message):
     def __init__(self, volumes: _Optional[_Iterable[_Union[VolumeCondition, _Mapping]]] = ...) -> None: ...
 
 class AttachVolumeRequest(_message.Message):
-    __slots__ = ("header", "name", "volume_id", "mode", "holder", "refuse_when_attached", "node_id", "published", "continues_attachment_id", "continues_epoch", "gateway", "gateway_generation", "migrate", "knows_sector_size")
+    __slots__ = ("header", "name", "volume_id", "mode", "holder", "refuse_when_attached", "node_id", "published", "continues_attachment_id", "continues_epoch", "gateway", "gateway_generation", "migrate", "knows_sector_size", "knows_exact_size")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1582,6 +1588,7 @@ class AttachVolumeRequest(_message.Message):
     GATEWAY_GENERATION_FIELD_NUMBER: _ClassVar[int]
     MIGRATE_FIELD_NUMBER: _ClassVar[int]
     KNOWS_SECTOR_SIZE_FIELD_NUMBER: _ClassVar[int]
+    KNOWS_EXACT_SIZE_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     volume_id: int
@@ -1596,7 +1603,8 @@ class AttachVolumeRequest(_message.Message):
     gateway_generation: int
     migrate: bool
     knows_sector_size: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., holder: _Optional[str] = ..., refuse_when_attached: _Optional[bool] = ..., node_id: _Optional[str] = ..., published: _Optional[bool] = ..., continues_attachment_id: _Optional[int] = ..., continues_epoch: _Optional[int] = ..., gateway: _Optional[str] = ..., gateway_generation: _Optional[int] = ..., migrate: _Optional[bool] = ..., knows_sector_size: _Optional[bool] = ...) -> None: ...
+    knows_exact_size: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., holder: _Optional[str] = ..., refuse_when_attached: _Optional[bool] = ..., node_id: _Optional[str] = ..., published: _Optional[bool] = ..., continues_attachment_id: _Optional[int] = ..., continues_epoch: _Optional[int] = ..., gateway: _Optional[str] = ..., gateway_generation: _Optional[int] = ..., migrate: _Optional[bool] = ..., knows_sector_size: _Optional[bool] = ..., knows_exact_size: _Optional[bool] = ...) -> None: ...
 
 class AttachVolumeResponse(_message.Message):
     __slots__ = ("attachment", "map", "fenced", "sector_bytes")

@@ -348,6 +348,11 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.ReportStallRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
                 _registered_method=True)
+        self.ReportDevices = channel.unary_unary(
+                '/curve.v1.MetaService/ReportDevices',
+                request_serializer=curve__py_dot_proto_dot_health__pb2.ReportDevicesRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
         self.TakeSyncOrders = channel.unary_unary(
                 '/curve.v1.MetaService/TakeSyncOrders',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.TakeSyncOrdersRequest.SerializeToString,
@@ -1066,6 +1071,13 @@ class MetaServiceServicer:
 
     def ReportStall(self, request, context):
         """A client calls this every two seconds while a request waits, and once more when none does.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReportDevices(self, request, context):
+        """An agent calls this every second while a device does not work, and once more when all do.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1795,6 +1807,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
             'ReportStall': grpc.unary_unary_rpc_method_handler(
                     servicer.ReportStall,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.ReportStallRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
+            ),
+            'ReportDevices': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReportDevices,
+                    request_deserializer=curve__py_dot_proto_dot_health__pb2.ReportDevicesRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
             ),
             'TakeSyncOrders': grpc.unary_unary_rpc_method_handler(
@@ -3732,6 +3749,33 @@ class MetaService:
             target,
             '/curve.v1.MetaService/ReportStall',
             curve__py_dot_proto_dot_meta__pb2.ReportStallRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReportDevices(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ReportDevices',
+            curve__py_dot_proto_dot_health__pb2.ReportDevicesRequest.SerializeToString,
             curve__py_dot_proto_dot_common__pb2.Empty.FromString,
             options,
             channel_credentials,

@@ -167,7 +167,7 @@ class SnapshotSchedule(_message.Message):
     def __init__(self, name: _Optional[str] = ..., every_seconds: _Optional[int] = ..., keep: _Optional[int] = ..., backup: _Optional[_Union[_transfer_pb2.BackupTarget, _Mapping]] = ..., next_at_ms: _Optional[int] = ..., failure: _Optional[str] = ..., backed_up_at_ms: _Optional[int] = ...) -> None: ...
 
 class CloneVolumeRequest(_message.Message):
-    __slots__ = ("header", "source_name", "source_id", "name", "size_bytes", "labels", "schedules", "pool_name")
+    __slots__ = ("header", "source_name", "source_id", "name", "size_bytes", "labels", "schedules", "pool_name", "exact_size_bytes")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -183,6 +183,7 @@ class CloneVolumeRequest(_message.Message):
     LABELS_FIELD_NUMBER: _ClassVar[int]
     SCHEDULES_FIELD_NUMBER: _ClassVar[int]
     POOL_NAME_FIELD_NUMBER: _ClassVar[int]
+    EXACT_SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     source_name: str
     source_id: int
@@ -191,7 +192,8 @@ class CloneVolumeRequest(_message.Message):
     labels: _containers.ScalarMap[str, str]
     schedules: _containers.RepeatedCompositeFieldContainer[SnapshotSchedule]
     pool_name: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., source_name: _Optional[str] = ..., source_id: _Optional[int] = ..., name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., schedules: _Optional[_Iterable[_Union[SnapshotSchedule, _Mapping]]] = ..., pool_name: _Optional[str] = ...) -> None: ...
+    exact_size_bytes: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., source_name: _Optional[str] = ..., source_id: _Optional[int] = ..., name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., schedules: _Optional[_Iterable[_Union[SnapshotSchedule, _Mapping]]] = ..., pool_name: _Optional[str] = ..., exact_size_bytes: _Optional[int] = ...) -> None: ...
 
 class FlattenVolumeRequest(_message.Message):
     __slots__ = ("header", "name", "volume_id")

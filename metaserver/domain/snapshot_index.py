@@ -34,6 +34,7 @@ class By(IntEnum):
     COPY_OF = auto()  # image copies, finished or not, by their original
     SOURCE = auto()  # clones
     ATTACHED_TO = auto()  # by node; an attachment without a node has the key ""
+    WATCHED_ON = auto()  # by the node of an agent that is known to hold its name: since 0.4.0
     PUBLISHED_TO = auto()
     POLICY = auto()  # volumes, by the policies that select them
     COVERED = auto()  # volumes outside the trash, by the policy of a schedule and their pool's id
@@ -89,6 +90,9 @@ class SnapshotIndex:
         """The ids, sorted; good until the next change of the state."""
         ids = self._found[by].get(key, ())
         return (ids,) if isinstance(ids, int) else ids
+
+    def keys_of(self, by: By) -> list[Hashable]:
+        return list(self._found[by])
 
     def named(self, name: str) -> int:
         """The id of the listed snapshot VOLUME@NAME, or 0."""
@@ -258,6 +262,8 @@ def _keys_of(volume: Volume) -> _Keys:
         keys = [(By.POOL_HIDDEN if volume.hidden else By.POOL_VOLUME, volume.pool_id)]
     if volume.attachments:
         keys += {(By.ATTACHED_TO, each.node_id) for each in volume.attachments}
+        recent = (each for each in volume.attachments if each.node_id and each.knows_exact_size)
+        keys += {(By.WATCHED_ON, each.node_id) for each in recent}
     if volume.publications:
         keys += {(By.PUBLISHED_TO, each.node_id) for each in volume.publications}
     if volume.branch and not volume.branch.confirmed:

@@ -86,6 +86,7 @@ from metaserver.features.snapshots.taking import VolumeSnapshots
 from metaserver.features.status.activity import ActivityMeter
 from metaserver.features.status.cluster_metrics import ClusterMetrics
 from metaserver.features.status.condition_rpc import ConditionCalls
+from metaserver.features.status.device_rpc import DeviceCalls
 from metaserver.features.status.evaluation import HealthCalls
 from metaserver.features.status.health_metrics import HealthMetrics
 from metaserver.features.status.lag_watch import LagWatch
@@ -207,7 +208,7 @@ def assemble(
     cluster_metrics = ClusterMetrics(replicator, health, recovery.journal)
     policies = PolicyKeeper(replicator)
     lags = LagWatch(health, node)
-    operator = OperatorCalls(meta, credential)
+    operator, devices = OperatorCalls(meta, credential), DeviceCalls(meta, credential)
     verdicts = HealthCalls(meta, credential, settings.advertised, operator, lambda: servicer)
     health_metrics = HealthMetrics(replicator, verdicts.evaluate)
     replicator.duties = [
@@ -237,6 +238,7 @@ def assemble(
         cluster_metrics.while_leading,
         lags.while_leading,
         operator.while_leading,
+        devices.while_leading,
         health_metrics.while_leading,
     ]
     base = meta, credential
@@ -261,6 +263,7 @@ def assemble(
         address,
         lags,
         operator,
+        devices,
     )
     calls = [
         VolumeCalls(*base, shares.check_unmounted),
@@ -288,6 +291,7 @@ def assemble(
         EventCalls(*base),
         RestoreCalls(*base, restore),
         operator,
+        devices,
     ]
     collectors = [
         ShareMetrics(replicator, shares.heartbeats),

@@ -184,6 +184,20 @@ class Instances:
             if node in heard or (listened >= seconds and node not in unsure)
         }
 
+    def without_agent(self, nodes: Iterable[str]) -> list[str]:
+        """Those of the nodes on which no agent has called for longer than a restart takes."""
+        seconds = self._patience_seconds(Name(Service.AGENT, "")) + _RESTART_SECONDS
+        if self._listening.silent_seconds(-math.inf) < seconds:
+            return []
+        heard = {
+            name.name
+            for name, claims in self._names.items()
+            if name.service == Service.AGENT
+            and not name.key
+            and self._silent_seconds(claims) < seconds
+        }
+        return [node for node in nodes if node not in heard]
+
     def _may_hold(
         self, name: Name, claims: _Claims, process: _Process, standing: pb.Standing
     ) -> bool:

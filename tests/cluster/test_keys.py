@@ -57,7 +57,7 @@ RPCS = {
     "AaNS": "OpenHeadroom",
     "Aa": "CheckCopyset TraceVolume",
     "AaPpNGW": "AttachVolume DetachVolume GetVolumeMap WatchVolumeMap ReportStall",
-    "AN": "RegisterNode FollowShares TakeSyncOrders TakeHostOrder",
+    "AN": "RegisterNode FollowShares TakeSyncOrders TakeHostOrder ReportDevices",
     "AS": "ShareHeartbeat TakeShare",
     "AG": "GatewayHeartbeat",
     "AaPpW": "UpdateBackupNotes",

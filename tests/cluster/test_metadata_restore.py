@@ -331,6 +331,7 @@ def test_an_export_and_a_load_go_on_and_a_later_load_never_reads_as_zeros(site, 
 
         assert site.restore()["load_lost"] == {late}
         assert_content(client, "early", image[60 * MIB :], 60 * MIB)
+        assert site.volume("early").size_bytes == len(image)
         with client.volumes().open(late) as volume, pytest.raises(CurveError):
             volume.read(60 * MIB, 4096)
         client.gateways().wait("exported")

@@ -8,6 +8,7 @@ import os
 import re
 import signal
 import struct
+import subprocess
 import uuid
 from pathlib import Path
 
@@ -24,6 +25,7 @@ from curve_py.client.core.attachment import attach_request
 from curve_py.errors import ConflictError, InvalidError, UnsupportedError
 
 MIB = 1 << 20
+EXACT = 16 * MIB + 512
 TWO_PARTITIONS = "printf 'label: gpt\\n,8M\\n,\\n' | sfdisk -q --no-tell-kernel"
 
 
@@ -142,18 +144,20 @@ def test_snapshots_clones_backups_and_rollbacks_keep_the_size(cluster, connected
 def check_nvme_sectors(address, nqn):
     with nvme.Host(address, nqn) as host:
         page = host.identify(0, 1)
-        assert (struct.unpack_from("<Q", page)[0], 1 << page[130]) == (16 * MIB // 512, 512)
+        assert (struct.unpack_from("<Q", page)[0], 1 << page[130]) == (EXACT // 512, 512)
         assert struct.unpack_from("<H", page, 64) == (7,)  # 4096 bytes are preferred
         host.io.call(nvme.WRITE, 1, (3, 0, 0), data=b"x" * 512)
+        host.io.call(nvme.WRITE, 1, (EXACT // 512 - 1, 0, 0), data=b"y" * 512)
 
 
 def test_nvme_exports_and_gateways_show_small_sectors(cluster, connected, name):
-    connected.volumes().create(name, "16MiB", sector_size=512)
+    connected.volumes().create(name, EXACT, sector_size=512)
     export = cluster.curve("volume", "export", name, "--nvme", "tcp:127.0.0.1:0")["export"]
     check_nvme_sectors(export["address"], export["nqn"])
     cluster.curve("volume", "unexport", name)
     with connected.volumes().open(name) as volume:
         assert volume.read(0, 4096) == bytes(1536) + b"x" * 512 + bytes(2048)
+        assert volume.read(EXACT - 512, 512) == b"y" * 512
     gateway = Gateway(cluster, connected, "small-sectors")
     gateway.start()
     try:
@@ -177,6 +181,107 @@ def test_an_older_agent_is_refused_and_an_older_library_is_not(connected, name):
     request.node_id = "old-node"
     with pytest.raises(UnsupportedError, match="too old"):
         connected.client.call("AttachVolume", request)
+
+
+def content_of(connected, name):
+    with connected.volumes().open(name, "read_only") as volume:
+        return volume.read(0, volume.size)
+
+
+def test_an_imported_disk_keeps_its_exact_size(cluster, connected, nodes, name, tmp_path):
+    disk, volumes = tmp_path / "disk", connected.volumes()
+    shell(f"truncate -s {EXACT} {disk} && {TWO_PARTITIONS} {disk}")
+    assert volumes.import_image(name, str(disk)).size_bytes == EXACT
+    uri = cluster.curve("volume", "export", name, "--nbd", f"unix:{tmp_path}/s")["export"]["uri"]
+    qemu_img("convert", uri, tmp_path / "back")
+    cluster.curve("volume", "unexport", name)
+    device = nodes[0].agent.attach(volume_name=name).device
+    shell(f"cmp {disk} {tmp_path}/back && cmp {disk} {device}")
+    assert volumes.resize(name, "+4608").size_bytes == EXACT + 4608
+    nodes[0].agent.refresh(volume_name=name)
+    shell(f"dd if=/dev/urandom of={device} seek={EXACT // 512} count=9 oflag=direct")
+    shell(f"blkdiscard -f -z -o {EXACT} {device}")
+    shell(f"truncate -s +4608 {disk} && cmp {disk} {device}")
+
+
+def test_copies_of_a_volume_keep_its_exact_size(connected, name, tmp_path):
+    volumes, snapshots, backups = connected.volumes(), connected.snapshots(), connected.backups()
+    volumes.create(name, MIB, sector_size=512)
+    for number, size in enumerate((MIB + 512, MIB + 1024, 2 * MIB + 512)):
+        assert volumes.resize(name, size).size_bytes == size
+        with volumes.open(name) as volume:
+            volume.write(size - 512, os.urandom(512))
+        snapshots.create(f"{name}@s{number}")
+        connected.transfers().wait(backups.create(f"{name}@s{number}", str(tmp_path)).task_id)
+    assert list(snapshots.diff(f"{name}@s0")) == [(MIB, 512)]
+    assert list(snapshots.diff(f"{name}@s1", base=f"{name}@s0")) == [(MIB, 1024)]
+    assert list(snapshots.diff(f"{name}@s2", base=f"{name}@s1")) == [(MIB, 4096), (2 * MIB, 512)]
+    backups.restore(f"{name}@s2", f"{name}-back", str(tmp_path))
+    volumes.clone(name, f"{name}-clone", size=size + 512)
+    assert content_of(connected, f"{name}-back") == content_of(connected, name)
+    assert content_of(connected, f"{name}-clone") == content_of(connected, name) + bytes(512)
+
+
+def test_a_size_is_rounded_for_large_sectors_and_for_an_older_user(cluster, connected, name):
+    assert connected.volumes().create(name, MIB + 512).size_bytes == MIB + 4096
+    connected.volumes().set_sector_size(name, 512)
+    request = attach_request(name, AttachMode.EXCLUSIVE, "old", refuse_when_attached=False)
+    request.knows_exact_size = False
+    connected.client.call("AttachVolume", request)
+    said = cluster.run("volume", "resize", name, str(EXACT), json=False).stdout
+    assert f"rounded up to {16 * MIB + 4096} bytes" in said
+    assert "upgrade the volume's users" in said
+
+
+# --- Busy and lost devices ------------------------------------------------------------------------
+
+
+@contextlib.contextmanager
+def holding(script):
+    """Yields the pid of a process that has run the script in a mount namespace of its own."""
+    command = ["unshare", "-m", "sh", "-ec", f"{script}; exec cat"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        os.write(process.stdin.fileno(), b"\n")
+        assert process.stdout.readline()
+        yield process.pid
+
+
+def test_a_busy_device_names_what_holds_it(connected, nodes, name, tmp_path):
+    connected.volumes().create(name, "32MiB", sector_size=512)
+    agent, point = nodes[0].agent, tmp_path / "a - b"
+    shell(f"{TWO_PARTITIONS} {agent.attach(volume_name=name).device}")
+    first, second = agent.attach(volume_name=name, partitions=True).partitions
+    shell(f"mkfs.ext4 -q {second} && mkdir '{point}'")
+    mount = f"mount {second} '{point}'"
+    with contextlib.ExitStack() as stack:
+        loop = shell(f"losetup --find --show {first}").strip()
+        stack.callback(shell, f"losetup -d {loop}")
+        scripts = f"exec 3<{loop}", mount, f"{mount}; cd '{point}'; umount -l .", "true"
+        opener, mounter, lazy, idle = (stack.enter_context(holding(each)) for each in scripts)
+        with pytest.raises(ConflictError) as refusal:
+            agent.detach(volume_name=name)
+    refusal.match(f"{loop}, which is stacked on {first}")
+    refusal.match(rf"process {opener} \(cat\)[^;]*has {loop} open")
+    refusal.match(f"process {mounter} [^;]*namespace has {second} at {point}")
+    refusal.match(f"process {lazy} [^;]*uses files on {second}")
+    assert f"process {idle} " not in refusal.value.message
+    assert agent.detach(volume_name=name)
+
+
+def findings_of(connected, name):
+    return [each for each in connected.health().findings if each.subject.endswith(f"/{name}")]
+
+
+def test_a_lost_device_is_a_finding_until_its_remedy_is_followed(cluster, connected, nodes, name):
+    connected.volumes().create(name, MIB)
+    device = nodes[0].agent.attach(volume_name=name).device
+    nodes[1].agent.attach(volume_name=name, steal=True)
+    [found] = eventually(lambda: findings_of(connected, name))
+    assert (found.code, found.message.split()[0]) == ("device_lost", device)
+    [step] = (each for each in found.remedies[0].steps if each.argv)
+    assert step.host == nodes[0].agent.list().node_id
+    assert nodes[0].curve(cluster, *step.argv[1:]).returncode == 0
+    eventually(lambda: not findings_of(connected, name))
 
 
 # --- Partitions and lasting names -----------------------------------------------------------------
@@ -233,6 +338,12 @@ def test_a_start_takes_neither_a_used_volume_nor_a_namesake(
     assert not first.agent.list().devices
     if meanwhile == "attached":
         shell(f"dd if=/dev/zero of={device} bs=4k count=1 oflag=direct")
+        [found] = eventually(lambda: findings_of(connected, name))
+        assert (found.code, reason in found.message) == ("device_missing", True)
+        second.agent.detach(volume_name=name)
+        first.holder.send_signal(signal.SIGHUP)
+        eventually(lambda: not findings_of(connected, name))
+        eventually((first.directory / "links" / name).exists)
     assert first.agent.detach(volume_name=name)
     assert not first.agent.list().missing
 

@@ -274,7 +274,7 @@ def test_an_image_without_a_file_system_is_never_formatted(node, s3, tmp_path):
     volume = node.create("unformatted", EXT4, MIB, "", s3.environment, sourceImage=url)
     assert "no file system is made" in refusal(Status.FAILED_PRECONDITION, node.use, volume, EXT4)
     node.end_use(volume)
-    assert node.use(volume, BLOCK).read_bytes() == content + bytes(-len(content) % 4096)
+    assert node.use(volume, BLOCK).read_bytes() == content
     remove(node, volume)
 
 

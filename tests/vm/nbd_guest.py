@@ -58,7 +58,8 @@ def load_module(name: str = "nbd") -> None:
 
 def small_sectors(cluster: Cluster, agent: AgentClient, kind: pb.DeviceType) -> None:
     """A partition that is open holds its device, and goes with it."""
-    cluster.volumes().create("small", "16MiB", sector_size=512)
+    sectors = 32769
+    cluster.volumes().create("small", sectors * 512, sector_size=512)
     partition = bytes.fromhex("00000000 83000000 3f000000 00100000")
     with cluster.volumes().open("small") as volume:
         volume.write(0, bytes(446) + partition + bytes(48) + b"\x55\xaa")
@@ -66,14 +67,20 @@ def small_sectors(cluster: Cluster, agent: AgentClient, kind: pb.DeviceType) -> 
         volume_name="small", device_type=kind, partitions=True, seconds=STEP_SECONDS
     )
     assert run("blockdev", "--getss", device.device).strip() == "512"
+    assert int(run("blockdev", "--getsize64", device.device)) == sectors * 512
+    run("dd", "if=/bin/sh", f"of={device.device}", f"seek={sectors - 1}", "count=1", "oflag=direct")
     [path] = device.partitions
     run("dd", "if=/bin/sh", f"of={path}", "bs=512", "count=3", "oflag=direct")
     with open(path, "rb"):
-        refused(lambda: agent.detach(volume_name="small", seconds=STEP_SECONDS), ConflictError)
+        said = refused(
+            lambda: agent.detach(volume_name="small", seconds=STEP_SECONDS), ConflictError
+        )
+    assert f"process {os.getpid()} " in said, said
     assert agent.detach(volume_name="small", seconds=STEP_SECONDS)
     assert not Path("/sys/class/block", Path(path).name).exists()
     with cluster.volumes().open("small") as volume:
         assert volume.read(63 * 512, 1536) == Path("/bin/sh").read_bytes()[:1536]
+        assert volume.read(volume.size - 512, 512) == Path("/bin/sh").read_bytes()[:512]
 
 
 def is_chosen() -> None:

@@ -37,5 +37,5 @@ def run(
         f"{'Share' if volume.is_share else 'Volume'} '{volume.name}' of "
         f"{format_size(volume.size_bytes)} is cloned from '{source}'.",
         *[f"It loads in the background: curve task wait {volume.load_id}"] * bool(volume.load_id),
-        *(rounding_lines(size, volume.size_bytes) if size else ()),
+        *(rounding_lines(size, volume.size_bytes, volume.sector_bytes) if size else ()),
     )

@@ -20,12 +20,17 @@ from curve_py.cli.volume.fields import volume_fields
 from curve_py.cli.volume.size import HEADER_LINE, rounding_lines
 from curve_py.client import Cluster
 from curve_py.luks.header import HEADER_BYTES, LABEL, LABEL_VALUE
-from curve_py.sizes import format_size, parse_sector_size, parse_size
+from curve_py.sizes import format_size, parse_size, parse_volume_size
 
 
 def run(
     name: str,
-    size: Annotated[str, typer.Argument(help="Like 10GiB, 500MB or 1.5T; rounded up to 4 KiB.")],
+    size: Annotated[
+        str,
+        typer.Argument(
+            help="Like 10GiB, 500MB or 1.5T; rounded up to 4 KiB unless it is whole sectors."
+        ),
+    ],
     stripe_unit: StripeUnitOption = "16MiB",
     stripe_count: StripeCountOption = 1,
     pool: PoolOption = "",
@@ -48,7 +53,7 @@ def run(
     with Cluster.connect(dir) as cluster:
         volume = cluster.volumes().create(
             name,
-            parse_sector_size(size) + header_bytes,
+            parse_volume_size(size) + header_bytes,
             stripe_unit_bytes=parse_size(stripe_unit),
             stripe_count=stripe_count,
             pool=pool,
@@ -59,5 +64,5 @@ def run(
         {"volume": volume_fields(volume)},
         f"Volume '{volume.name}' of {format_size(volume.size_bytes)} is made.",
         *[HEADER_LINE] * encrypted,
-        *rounding_lines(size, volume.size_bytes - header_bytes),
+        *rounding_lines(size, volume.size_bytes - header_bytes, volume.sector_bytes),
     )

@@ -33,6 +33,7 @@ def run(
         is_encrypted = is_open or volume.labels.get(LABEL) == LABEL_VALUE
         header_bytes = HEADER_BYTES if is_encrypted else 0
         size_bytes = grown_size(max(0, volume.size_bytes - header_bytes), size)
+        before_bytes = volume.size_bytes - header_bytes
         volume = cluster.volumes().resize(name, size_bytes + header_bytes)
     if is_open:
         encryption.grow(
@@ -43,5 +44,5 @@ def run(
         f"Volume '{volume.name}' has {format_size(volume.size_bytes)} now.",
         *[HEADER_LINE] * is_encrypted,
         *[_ELSEWHERE] * (is_encrypted and len(volume.attachments) > is_open),
-        *rounding_lines(size, volume.size_bytes - header_bytes),
+        *rounding_lines(size, volume.size_bytes - header_bytes, volume.sector_bytes, before_bytes),
     )

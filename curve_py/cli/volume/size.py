@@ -2,19 +2,30 @@
 
 from __future__ import annotations
 
-from curve_py.sizes import exact_size, format_size, is_increment, parse_sector_size
+from curve_py.sizes import (
+    exact_size,
+    format_size,
+    is_exact_size,
+    is_increment,
+    parse_sector_size,
+    parse_size,
+)
 from curve_py.types import SECTOR_BYTES
 
 HEADER_LINE = "That includes 16 MiB for the LUKS2 header."
+_NOT_EXACT = "To keep such a size, upgrade the volume's users and run: curve feature enable pruning"
 
 
-def rounding_lines(given: str, size_bytes: int) -> list[str]:
-    """One line if the volume is larger than the user asked for, else none."""
+def rounding_lines(
+    given: str, size_bytes: int, sector_bytes: int = SECTOR_BYTES, before_bytes: int = 0
+) -> list[str]:
+    """Empty unless the volume is larger than the user asked for."""
     if is_increment(given):
-        size_bytes = parse_sector_size(given)
-    if size_bytes == exact_size(given):
+        size_bytes = size_bytes - before_bytes if before_bytes else parse_sector_size(given)
+    if size_bytes == exact_size(given) or size_bytes % SECTOR_BYTES:
         return []
     return [
         f"{given.strip()} was rounded up to {size_bytes} bytes, "
-        f"a multiple of {format_size(SECTOR_BYTES)}."
+        f"a multiple of {format_size(SECTOR_BYTES)}.",
+        *[_NOT_EXACT] * (sector_bytes < SECTOR_BYTES and is_exact_size(parse_size(given))),
     ]

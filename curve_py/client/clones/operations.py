@@ -12,7 +12,7 @@ from curve_py.errors import CurveTimeoutError, InvalidError
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.records.volumes import VolumeInfo, volume_info
-from curve_py.sizes import parse_sector_size, refuse_increment
+from curve_py.sizes import parse_sector_size, parse_volume_size, refuse_increment
 
 _POLL_SECONDS_MIN, _POLL_SECONDS_MAX = 0.05, 1.0
 _call = partial(feature_call, "snapshots")
@@ -24,7 +24,11 @@ def clone(source: str, name: str, size: int | str | None, pool: str) -> Operatio
     if size is not None and not size_bytes:  # on the wire, 0 selects the default
         raise InvalidError("A clone cannot be smaller than its source.", "Leave the size out.")
     request = pb.CloneVolumeRequest(
-        source_name=source, name=name, size_bytes=size_bytes, pool_name=pool
+        source_name=source,
+        name=name,
+        size_bytes=size_bytes,
+        exact_size_bytes=parse_volume_size(size or 0),
+        pool_name=pool,
     )
     return volume_info((yield from _call("CloneVolume", request, FENCE_SECONDS)))
 

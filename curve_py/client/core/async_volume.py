@@ -84,6 +84,7 @@ class AsyncVolume(VolumeBase):
 
     async def block_status(self, offset: int, size: int, *, changed_since: int = 0) -> bytes:
         """Returns one bit per 4 KiB sector of an aligned range. See `Volume.block_status`."""
+        size = self._status_bytes(offset, size, self.size)
         bitmap = self._new_bitmap(size)
         try:
             await self._submit(BLOCK_STATUS, offset, size, bitmap, changed_since=changed_since)

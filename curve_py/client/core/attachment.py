@@ -73,6 +73,7 @@ def attach_request(
         refuse_when_attached=refuse_when_attached or migrate,  # older metaservers ignore migrate
         migrate=migrate,
         knows_sector_size=True,
+        knows_exact_size=True,
     )
 
 

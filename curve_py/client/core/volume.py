@@ -110,8 +110,10 @@ class Volume(VolumeBase):
     def block_status(self, offset: int, size: int, *, changed_since: int = 0) -> bytes:
         """Returns one bit per 4 KiB sector of an aligned range, lowest bit first. A set bit means
         allocated, or with `changed_since`, the id of a snapshot, that the sector may differ from
-        that snapshot. `Snapshots.diff` turns these bits into ranges.
+        that snapshot. `Snapshots.diff` turns these bits into ranges. A range may always end where
+        the volume does.
         """
+        size = self._status_bytes(offset, size, self.size)
         bitmap = self._new_bitmap(size)
         try:
             self._transfer(BLOCK_STATUS, offset, size, bitmap, changed_since=changed_since)

@@ -10,6 +10,7 @@ from curve_py.client.core.attachment import Attached
 from curve_py.client.core.native import FLUSH, VolumeNode
 from curve_py.errors import ClosedError, CurveError, FencedError, InvalidError, NotFoundError
 from curve_py.records.volumes import AttachMode
+from curve_py.sizes import round_to_sectors
 from curve_py.types import SECTOR_BYTES
 
 
@@ -74,6 +75,11 @@ class VolumeBase:
         self._lost = reason or "Another attachment of this volume has taken over."
 
     @staticmethod
+    def _status_bytes(offset: int, size: int, end: int) -> int:
+        """The core counts whole sectors, also where the volume ends inside one."""
+        return round_to_sectors(size) if offset + size == end else size
+
+    @staticmethod
     def _new_bitmap(size: int) -> bytearray:
         """One bit for each sector of `size` bytes."""
         return bytearray((max(0, size) // SECTOR_BYTES + 7) // 8)
@@ -82,7 +88,7 @@ class VolumeBase:
         self, offset: int, size: int, changed_since: int, end: int
     ) -> CurveError:
         """The core has one code for a bad range and for a comparison with a deleted snapshot."""
-        is_inside = 0 <= offset <= offset + size <= end
+        is_inside = 0 <= offset <= offset + size <= round_to_sectors(end)
         if changed_since and is_inside and not (offset % SECTOR_BYTES or size % SECTOR_BYTES):
             return NotFoundError(
                 f"The snapshot with which '{self.name}' is compared was deleted.",

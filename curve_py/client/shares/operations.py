@@ -79,7 +79,7 @@ def wait(name: str, seconds: float) -> Operation[ShareInfo]:
 
 def resize(name: str, size: int | str) -> Operation[ShareInfo]:
     share = yield from get(name)
-    size_bytes = grown_size(share.size_bytes, size)
+    size_bytes = parse_sector_size(grown_size(share.size_bytes, size))
     request = meta_pb2.ResizeVolumeRequest(volume_id=share.volume_id, size_bytes=size_bytes)
     yield Rpc("ResizeVolume", request)
     return (yield from get(name))

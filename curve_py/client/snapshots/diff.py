@@ -14,6 +14,7 @@ from curve_py.client.core.calls import Operation
 from curve_py.client.snapshots import operations as snapshot_operations
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.records.snapshots import SnapshotInfo
+from curve_py.sizes import round_to_sectors
 from curve_py.types import SECTOR_BYTES
 
 Range = tuple[int, int]  # offset and length, in bytes
@@ -63,8 +64,11 @@ class RangeScan:
             )
         self._size_bytes = size_bytes
         self._base_id = base.snapshot_id if base else 0
-        self._common_bytes = min(base.size_bytes, size_bytes) if base else 0
-        self._first = offset - offset % SECTOR_BYTES
+        self._common_bytes = min(round_to_sectors(base.size_bytes), size_bytes) if base else 0
+        # If the base ends inside a sector, and the snapshot goes on, that sector has changed.
+        is_grown = base is not None and base.size_bytes < self._common_bytes
+        self._split_end = self._common_bytes if is_grown else 0
+        self._first = offset if offset == size_bytes else offset - offset % SECTOR_BYTES
         self._start = self._end = 0  # of the last range, which the next window may continue
 
     def windows(self) -> Iterator[Range]:
@@ -84,12 +88,15 @@ class RangeScan:
     def take(self, window: Range, bitmap: bytes) -> Iterator[Range]:
         """Yields the ranges that are complete with this window."""
         offset, length = window
+        if offset + length == self._split_end:
+            last_bit = 1 << (length - 1) // SECTOR_BYTES % 8
+            bitmap = bitmap[:-1] + bytes([bitmap[-1] | last_bit])
         for first, end in _runs(bitmap):
             start = offset + first * SECTOR_BYTES
             if start != self._end:
                 yield from self._finish_range()
                 self._start = start
-            self._end = offset + end * SECTOR_BYTES
+            self._end = min(offset + end * SECTOR_BYTES, self._size_bytes)
         if self._end < offset + length or self._end == self._size_bytes:
             yield from self._finish_range()
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
 from functools import partial
 
@@ -14,12 +15,21 @@ from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.records.transfers import OnProgress, TransferInfo, transfer_info
 from curve_py.records.volumes import VolumeInfo, volume_info
-from curve_py.sizes import parse_device_sector, parse_rate, parse_sector_size, refuse_increment
+from curve_py.sizes import (
+    is_exact_size,
+    parse_device_sector,
+    parse_rate,
+    parse_sector_size,
+    parse_volume_size,
+    refuse_increment,
+)
+from curve_py.types import SMALL_SECTOR_BYTES
 
 PATIENCE_SECONDS = 60.0
 _START_SECONDS = 10.0
 _POLL_SECONDS_MIN, _POLL_SECONDS_MAX = 0.02, 0.5
 _call = partial(feature_call, "backups")
+_log = logging.getLogger(__name__)
 
 # --- Transfers ----------------------------------------------------------------------------------
 
@@ -105,6 +115,7 @@ def load_options(
         volume=meta_pb2.CreateVolumeRequest(
             name=name,
             size_bytes=size_bytes,
+            exact_size_bytes=parse_volume_size(size or 0),
             pool_name=pool,
             sector_bytes=parse_device_sector(sector_size),
         ),
@@ -116,6 +127,19 @@ def has_ended(transfer: TransferInfo) -> bool:
     return transfer.state in ("done", "cancelled")
 
 
+def _warn_if_padded(request: meta_pb2.LoadVolumeRequest, volume: VolumeInfo) -> None:
+    asked_bytes = request.volume.exact_size_bytes or request.source.size_bytes
+    could_be_kept = is_exact_size(asked_bytes) and volume.sector_bytes == SMALL_SECTOR_BYTES
+    if could_be_kept and volume.size_bytes != asked_bytes:
+        _log.warning(
+            "Volume '%s' has %d bytes instead of %d. To keep such a size, upgrade the cluster and "
+            "run: curve feature enable pruning",
+            volume.name,
+            volume.size_bytes,
+            asked_bytes,
+        )
+
+
 def load(
     request: meta_pb2.LoadVolumeRequest,
     mark: Callable[[TransferInfo], Operation[None]] | None = None,
@@ -125,6 +149,7 @@ def load(
     """
     yield from check_sectors_known(request.volume.sector_bytes)
     volume = volume_info((yield from _call("LoadVolume", request, FENCE_SECONDS)))
+    _warn_if_padded(request, volume)
     if mark and volume.load_id and (first := (yield from get(volume.load_id))).state == "queued":
         yield from mark(first)
         if has_ended(then := (yield from get(volume.load_id))):

@@ -22,6 +22,7 @@ from curve_py.sizes import (
     parse_device_sector,
     parse_rate,
     parse_sector_size,
+    parse_volume_size,
     refuse_increment,
 )
 
@@ -40,6 +41,7 @@ def create_volume(
         name=name,
         pool_name=pool,
         size_bytes=parse_sector_size(size),
+        exact_size_bytes=parse_volume_size(size),
         stripe_unit_bytes=stripe_unit_bytes,
         stripe_count=stripe_count,
         labels=labels,
@@ -70,9 +72,11 @@ def get_usage(name: str) -> Operation[VolumeUsage]:
 
 def resize_volume(name: str, size: int | str) -> Operation[VolumeInfo]:
     """A size such as "+2G" adds."""
-    request = pb.ResizeVolumeRequest(name=name, size_bytes=parse_sector_size(size))
     if is_increment(size):
-        request.size_bytes = grown_size((yield from get_volume(name)).size_bytes, size)
+        size = grown_size((yield from get_volume(name)).size_bytes, size)
+    request = pb.ResizeVolumeRequest(
+        name=name, size_bytes=parse_sector_size(size), exact_size_bytes=parse_volume_size(size)
+    )
     answer = yield Rpc("ResizeVolume", request)
     return volume_info(answer)
 

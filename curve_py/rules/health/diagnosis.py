@@ -10,6 +10,7 @@ from collections.abc import Iterator
 
 from curve_py.rules.health.checkpoints import checkpoint_findings
 from curve_py.rules.health.copysets import copyset_findings
+from curve_py.rules.health.devices import device_findings
 from curve_py.rules.health.disks import disk_findings
 from curve_py.rules.health.features import feature_findings
 from curve_py.rules.health.findings import Finding, HealthReport, finding, report_of
@@ -54,6 +55,7 @@ def _findings(survey: Survey) -> Iterator[Finding]:
     yield from (unknown(*gap) for gap in survey.gaps.items())
     yield from checkpoint_findings(survey)
     yield from copyset_findings(survey)
+    yield from device_findings(survey.status.device_troubles)
     yield from disk_findings(survey)
     yield from feature_findings(survey)
     yield from lag_findings(survey)

@@ -68,6 +68,7 @@ CODES: dict[str, tuple[Severity, str]] = {
     "corruption_not_repaired": (_ERROR, "No replica could supply a corrupt sector."),
     "share_not_served": (_ERROR, "No server serves a share, so its clients wait."),
     "export_not_served": (_ERROR, "No gateway serves an NVMe/TCP export, so its hosts wait."),
+    "device_lost": (_ERROR, "A block device has lost its volume, so all its I/O fails."),
     "load_failed": (_ERROR, "A volume's source has changed or is corrupt, so some reads fail."),
     "load_waiting": (_ERROR, "A volume cannot be loaded at present, so some reads wait."),
     "metadata_reverted": (_ERROR, "The metaservers are in an earlier state, and refuse changes."),
@@ -77,6 +78,8 @@ CODES: dict[str, tuple[Severity, str]] = {
     ),
     "health_unknown": (_WARN, "Some evidence could not be collected, so findings may be missing."),
     "io_slow": (_WARN, f"A request to a volume has waited for {SLOW_REQUEST_SECONDS} s or more."),
+    "device_missing": (_WARN, "A persistent volume has not come back after its agent's start."),
+    "device_not_served": (_WARN, "The agent of a device is silent, or has not taken it up again."),
     "migration_unfinished": (
         _WARN,
         f"A live migration has left a volume with two writers for {LONG_MIGRATION_SECONDS // 60} "

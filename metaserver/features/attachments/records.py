@@ -45,6 +45,7 @@ class Attachment:
     node_id: str = ""  # whose agent it is; a node has one attachment of a volume at most
     key: str = ""  # that has attached it; empty for the cluster's secret
     was_joined: bool = False  # a live migration has added a second writer beside it
+    knows_exact_size: bool = False  # its client has version 0.4.0 or later
 
 
 @dataclass(frozen=True, slots=True)

@@ -38,6 +38,7 @@ from metaserver.api.rpc import (
 )
 from metaserver.domain import key_scope, mirrors
 from metaserver.domain.key_scope import check_writer, forbid, holds
+from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME, VOLUME_ID
 from metaserver.features.access.records import KeyRecord
@@ -179,6 +180,7 @@ class AttachmentCalls(Calls):
             gateway=request.gateway,
             gateway_generation=request.gateway_generation if request.gateway else 0,
             migrate=request.migrate and not request.continues_attachment_id,
+            knows_exact_size=request.knows_exact_size and self._state.log_version >= LOG_0_4,
         )
         if not request.knows_sector_size:
             _check_sectors_do_not_matter(self._state, request)

@@ -10,6 +10,7 @@ from curve_py.errors import InvalidError
 from curve_py.features import GUARDS
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
+from curve_py.sizes import is_exact_size
 from curve_py.types import URL_CHARACTERS_MAX
 from metaserver.adapters.sealing import seal
 from metaserver.api.conditions import names_repository, safe_remotes
@@ -18,6 +19,7 @@ from metaserver.api.rpc import PROVISIONERS, Calls, rpc, to
 from metaserver.domain.cluster import automatic_features, has_layers
 from metaserver.domain.repositories import need_repository, resolved
 from metaserver.domain.touches import NEW_VOLUME_INSIDE, SNAPSHOT, VOLUME
+from metaserver.domain.volume_sizes import asked_size
 from metaserver.features.backups.notes import BackupNotes
 from metaserver.features.clones.commands.clones import (
     CLONED,
@@ -57,6 +59,10 @@ class CloneCalls(Calls):
             schedules=await self._schedules_of(request.schedules),
             pool_name=request.pool_name,
         )
+        if is_exact_size(request.exact_size_bytes):
+            source = await self._meta.get_volume(request.source_name, request.source_id)
+            size_bytes = asked_size(self._state, request, source.sector_bytes)
+            command = replace(command, size_bytes=size_bytes)
         if not has_layers(self._state):  # a mistyped name must not begin the agreement
             await self._meta.get_volume(request.source_name, request.source_id)
         clone = await self._clones.clone(command, seconds_left(context))
@@ -111,6 +117,7 @@ class CloneCalls(Calls):
             request_id_of(request.header),
             replace(
                 create_volume_command(request.volume, b""),
+                size_bytes=asked_size(state, wanted, asked_bytes),
                 content=any_content_of(request.content),
                 sector_bytes=await usable_sector_bytes(self._meta, asked_bytes),
                 schedules=await self._schedules_of(request.volume.schedules),

@@ -45,6 +45,7 @@ from metaserver.features.replicas.convert import progress_message
 from metaserver.features.replicas.journal import Journal
 from metaserver.features.status.activity import ActivityMeter
 from metaserver.features.status.copyset_condition import CopysetCounts, count_by_pool
+from metaserver.features.status.device_rpc import DeviceCalls
 from metaserver.features.status.lag_watch import LagWatch
 from metaserver.features.status.loss_summary import summarize_losses
 from metaserver.features.status.operator_rpc import OperatorCalls
@@ -85,6 +86,7 @@ class StatusCalls(Calls):
     _grpc_address: str
     _lags: LagWatch
     _operator: OperatorCalls
+    _devices: DeviceCalls
     http_address: str = ""  # known once the port is bound
 
     @rpc(ALL, on_followers=True)
@@ -142,6 +144,7 @@ class StatusCalls(Calls):
             features_automatic=automatic_features(state),
             copies=list(islice(self._meta.instances.copies(), _COPIES_MAX)),
             operator_report=self._operator.report(),
+            device_troubles=self._devices.troubles(),
             store_lags=self._lags.store_lags(),
             stalls=islice(stalls, _TROUBLES_MAX),
             long_migrations=islice(_long_migrations(state), _TROUBLES_MAX),

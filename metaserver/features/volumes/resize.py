@@ -14,6 +14,7 @@ from functools import partial
 
 from curve_py import clock
 from curve_py.errors import CurveTimeoutError
+from curve_py.sizes import round_to_sectors
 from metaserver.domain.limits import check_size
 from metaserver.domain.reach import newly_reached, resize_needs_fence
 from metaserver.domain.results import Postponed, Refusal
@@ -39,7 +40,7 @@ async def _submit(
         if (
             volume is not None
             and command.request_id not in state.remembered
-            and check_size(command.size_bytes) is None
+            and check_size(round_to_sectors(command.size_bytes)) is None
             and resize_needs_fence(state, volume, command.size_bytes)
         ):
             if not await _fence_ahead(meta, volume, command.size_bytes, deadline):

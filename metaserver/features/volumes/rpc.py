@@ -14,7 +14,7 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import share_pb2
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
 from curve_py.qos import QosLimits, check_limits
-from curve_py.sizes import parse_device_sector
+from curve_py.sizes import is_exact_size, parse_device_sector
 from curve_py.types import CHUNK_BYTES, REGION_CHUNKS, SECTOR_BYTES
 from metaserver.api.conditions import assigned, is_assigned, not_of_other_nodes, safe_remotes
 from metaserver.api.convert import check_reference, request_id_of, seconds_left, volume_message
@@ -24,6 +24,7 @@ from metaserver.domain.ports import UnreachableError
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.snapshot_index import By, common_ids, ids_after
 from metaserver.domain.touches import NEW_VOLUME, VOLUME
+from metaserver.domain.volume_sizes import asked_size, older_holder
 from metaserver.features.volumes.commands.labelling import LabelVolume
 from metaserver.features.volumes.commands.lifecycle import (
     CreateVolume,
@@ -76,7 +77,8 @@ class VolumeCalls(Calls):
     async def CreateVolume(self, request: pb.CreateVolumeRequest, _: Any) -> pb.Volume:
         command = create_volume_command(request, request_id_of(request.header))
         sector_bytes = await usable_sector_bytes(self._meta, request.sector_bytes)
-        command = replace(command, sector_bytes=sector_bytes)
+        size_bytes = asked_size(self._state, request, sector_bytes)
+        command = replace(command, size_bytes=size_bytes, sector_bytes=sector_bytes)
         if request.schedules:
             await self._meta.features.require_layers()
             command = replace(command, schedules=await self._schedules_of(request.schedules))
@@ -123,6 +125,11 @@ class VolumeCalls(Calls):
         check_reference(request.name, request.volume_id)
         request_id = request_id_of(request.header)
         command = ResizeVolume(request_id, request.name, request.volume_id, request.size_bytes)
+        if is_exact_size(request.exact_size_bytes):
+            volume = await self._volume_of(request)
+            if not older_holder(volume):
+                size_bytes = asked_size(self._state, request, volume.sector_bytes)
+                command = replace(command, size_bytes=size_bytes)
         return self._volume_message(await resize(self._meta, command, seconds_left(context)))
 
     @rpc(PROVISIONERS, VOLUME)

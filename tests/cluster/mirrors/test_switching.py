@@ -40,6 +40,18 @@ def test_only_the_mirror_uses_a_standby(sites, url):
         b.mirrors.enable("copy", url, name="m2") and a.mirrors.enable([], url, name="m2")
 
 
+def test_a_standby_has_the_exact_size(sites, url):
+    a, b = sites
+    a.volumes.create("v", MIB + 512, sector_size=512)
+    a.mirrors.enable("v", url, name="m", every="1d")
+    b.mirrors.follow("m", url)
+    for size in (MIB + 512, 2 * MIB + 1024):
+        assert a.volumes.resize("v", size).size_bytes == size
+        a.write("v", size - 512, 512)
+        sync("m", a, b)
+        assert b.shown("m") == {"v": a.read("v")}
+
+
 def test_a_forced_promotion_in_mid_round_and_the_resync_after_it(sites, url):
     a, b = sites
     set_up(a, b, url, {"v": "16MiB"})

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Self
 
 from curve_py.access.key import Role
+from curve_py.sizes import is_exact_size
 from metaserver.domain import fates, mirrors
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, joined, volume_name
@@ -23,7 +24,7 @@ from metaserver.domain.fencing import (
     without_attachments,
 )
 from metaserver.domain.key_scope import ANOTHER_KEY, forbid, granted_modes, holds, named_attachment
-from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_4, since
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.state import MetaState, Remembered
 from metaserver.domain.touches import VOLUME, VOLUME_ID
@@ -101,6 +102,7 @@ def _needs(task: Transfer, volume: Volume) -> bool:
 # --- Commands -------------------------------------------------------------------------------------
 
 
+@since(LOG_0_4, "knows_exact_size")
 @since(LOG_0_3, "migrate")
 @since(LOG_0_2, "gateway", "gateway_generation", "key")
 @dataclass(frozen=True, slots=True)
@@ -122,6 +124,7 @@ class AttachVolume(Command[Attached]):
     gateway_generation: int = 0
     key: str = ""
     migrate: bool = False  # exclusive beside the present writer; it fences no other node
+    knows_exact_size: bool = False
 
     def signed_by(self, key_name: str) -> Self:
         return replace(self, key=key_name)
@@ -151,6 +154,13 @@ def attach_volume(state: MetaState, command: AttachVolume) -> Attached:
         check_mode(replace(volume, mirror=None), command.mode)
     else:
         check_mode(volume, command.mode)
+    if is_exact_size(volume.size_bytes) and not command.knows_exact_size:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"The size of volume '{volume.name}' is not a multiple of 4096 bytes, which "
+            f"{command.holder} is too old for.",
+            "Upgrade that program to version 0.4.0 or later.",
+        )
     fenced, displaced = _put_out(state, volume, command)
     if volume.is_branching:
         state.postpone_if_busy(volume)
@@ -179,6 +189,7 @@ def attach_volume(state: MetaState, command: AttachVolume) -> Attached:
         fence_seq=volume.fence_seq + 1,
         node_id=command.node_id,
         key=command.key,
+        knows_exact_size=command.knows_exact_size,
     )
     state.counters.next_attachment_id += 1
     state.put_volume(

@@ -17,12 +17,13 @@ from metaserver.domain.event_texts import Text, volume_name
 from metaserver.domain.fencing import without_attachments
 from metaserver.domain.labels import labels_of_copy
 from metaserver.domain.layer_ports import LayerItem
-from metaserver.domain.limits import check_labels, check_name, check_size, possible_size
+from metaserver.domain.limits import check_labels, check_name
 from metaserver.domain.log_version import LOG_0_2, since
 from metaserver.domain.reach import reached_copysets, remove_volume
 from metaserver.domain.results import Done, PostponedError, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import SNAPSHOT, VOLUME, VOLUME_ID, Touches
+from metaserver.domain.volume_sizes import fitting_size, refuse_unfit_size
 from metaserver.features.clones.commands import loads
 from metaserver.features.shares.commands.shares import free_port
 from metaserver.features.shares.records import Share, ShareStep
@@ -83,7 +84,7 @@ def clone_volume(state: MetaState, command: CloneVolume) -> Volume:
     if state.find_volume(command.name, 0) is not None:
         raise RefusedError(Reason.EXISTS, f"There is a volume '{command.name}' already.")
     if command.size_bytes:
-        refuse_invalid(check_size(command.size_bytes), possible_size(command.size_bytes))
+        refuse_unfit_size(state, command.size_bytes, source.sector_bytes)
         if command.size_bytes < source.size_bytes:
             refuse_invalid(
                 f"A clone of '{source.name}' has at least {source.size_bytes} bytes, not "
@@ -102,7 +103,9 @@ def clone_volume(state: MetaState, command: CloneVolume) -> Volume:
     clone = replace(
         new_relative(state, parent, command.at_ms),
         name=command.name,
-        size_bytes=command.size_bytes or snapshot.size_bytes,
+        size_bytes=fitting_size(
+            state, command.size_bytes or snapshot.size_bytes, parent.sector_bytes
+        ),
         labels=command.labels,
         content=snapshot.content,
         branch=Branch(state.next_version(), parent.volume_id, parent.size_bytes, parent.size_bytes),
@@ -210,6 +213,7 @@ def branch_back(state: MetaState, volume: Volume, snapshot: Volume) -> Volume:
     volume = replace(
         without_attachments(volume, ()),  # of a share's server
         publications=(),
+        size_bytes=fitting_size(state, volume.size_bytes, snapshot.sector_bytes),
         content=snapshot.content,
         sector_bytes=snapshot.sector_bytes,
         branch=branch,

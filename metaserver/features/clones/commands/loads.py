@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from curve_py.types import CHUNK_BYTES, SECTOR_BYTES
+from curve_py.types import CHUNK_BYTES
 from metaserver.domain import fates, transfers
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import joined
@@ -17,6 +17,7 @@ from metaserver.domain.log_version import LOG_0_2, since
 from metaserver.domain.results import Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NEW_VOLUME_INSIDE
+from metaserver.domain.volume_sizes import fitting_size
 from metaserver.features.shares.commands.shares import free_port
 from metaserver.features.shares.records import Share
 from metaserver.features.transfers.records import Content, Remote, Transfer, TransferKind
@@ -72,7 +73,7 @@ def begin_load(
     share: Share | None,
     snapshot_id: int = 0,
 ) -> Volume:
-    size_bytes = content.size_bytes + -content.size_bytes % SECTOR_BYTES
+    size_bytes = fitting_size(state, content.size_bytes, wanted.sector_bytes)
     if 0 < wanted.size_bytes < size_bytes:
         refuse_invalid(
             f"The source has {size_bytes} bytes, which do not fit into {wanted.size_bytes}.",

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from curve_py.sizes import is_exact_size, round_to_sectors
 from curve_py.types import MIRROR_VOLUMES_MAX, SECTOR_BYTES, SMALL_SECTOR_BYTES
 from metaserver.domain import fates, mirrors, quotas, schedules
 from metaserver.domain.command import QUIET, Command, handles
@@ -21,6 +22,7 @@ from metaserver.domain.mirrors import need_token
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import MIRROR, NEW_VOLUME_INSIDE
+from metaserver.domain.volume_sizes import fitting_size
 from metaserver.features.mirrors.commands import members
 from metaserver.features.mirrors.commands.roles import drop, refuse
 from metaserver.features.mirrors.records import Mirror, MirrorPlace, MirrorRole, Round
@@ -178,13 +180,15 @@ def prepare_standby(state: MetaState, command: PrepareStandby) -> Done:
 
 def _adjusted(state: MetaState, volume: Volume, wanted: CreateVolume) -> Volume:
     """No client has it, and the next attach fences each copyset that the new size reaches (R12)."""
-    refuse_invalid(check_size(wanted.size_bytes) or check_labels(wanted.labels))
+    is_exact = is_exact_size(fitting_size(state, wanted.size_bytes, wanted.sector_bytes))
+    checked_bytes = round_to_sectors(wanted.size_bytes) if is_exact else wanted.size_bytes
+    refuse_invalid(check_size(checked_bytes) or check_labels(wanted.labels))
     if more_bytes := max(0, wanted.size_bytes - volume.size_bytes):
         quotas.check_fits(state, state.pools[volume.pool_id], more_bytes)
         state.postpone_if_busy(volume)
     return replace(
         without_attachments(volume, ()),
-        size_bytes=volume.size_bytes + more_bytes,
+        size_bytes=fitting_size(state, volume.size_bytes + more_bytes, wanted.sector_bytes),
         labels=wanted.labels,
         content=wanted.content,
         sector_bytes=wanted.sector_bytes,

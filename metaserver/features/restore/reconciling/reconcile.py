@@ -109,6 +109,6 @@ def _agree(state: MetaState, survey: Survey) -> Iterator[Difference]:
     used = LAYERS.bit if any(contents.layers for contents in survey.contents.values()) else 0
     if any(contents.horizon.version for contents in survey.contents.values()):
         used = sum(feature.bit for feature in FEATURES if feature.bit <= PRUNING.bit)
-    state.agreement = Agreement(required | used, known.enabled | used)
+    state.agreement = Agreement(required | used, known.enabled | used, known.log_version)
     for name in feature_names(required & ~known.required):
         yield Difference("feature_enabled", name, f"The feature '{name}' was enabled.")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import asdict, dataclass, replace
 
 from curve_py.qos import QosLimits
-from curve_py.sizes import format_size
+from curve_py.sizes import format_size, is_exact_size
 from curve_py.types import SECTOR_BYTES
 from metaserver.domain import fates, mirrors, quotas, schedules
 from metaserver.domain.command import QUIET, Command, handles
@@ -16,7 +16,6 @@ from metaserver.domain.limits import (
     check_labels,
     check_layout,
     check_name,
-    check_size,
     possible_size,
 )
 from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
@@ -24,6 +23,7 @@ from metaserver.domain.reach import count_for_new_volume, remove_volume, resize_
 from metaserver.domain.results import Done, PostponedError, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NEW_VOLUME, VOLUME, VOLUME_ID
+from metaserver.domain.volume_sizes import older_holder, refuse_unfit_size
 from metaserver.features.attachments.records import NO_EPOCHS
 from metaserver.features.shares.records import Share
 from metaserver.features.snapshots.records import Schedule
@@ -63,7 +63,7 @@ def size_and_pool(command: CreateVolume) -> str:
 @handles(CreateVolume, NEW_VOLUME, fates.NAMES, "volume.create", size_and_pool)
 def create_volume(state: MetaState, command: CreateVolume) -> Volume:
     refuse_invalid(check_name(command.name, "volume"))
-    refuse_invalid(check_size(command.size_bytes), possible_size(command.size_bytes))
+    refuse_unfit_size(state, command.size_bytes, command.sector_bytes)
     refuse_invalid(
         check_layout(command.stripe_unit_bytes, command.stripe_count, command.region_chunks)
     )
@@ -162,13 +162,19 @@ def _size(command: ResizeVolume) -> str:
 def resize_volume(state: MetaState, command: ResizeVolume) -> Volume:
     volume = state.need_plain_volume(command.name, command.volume_id, "resized")
     check_not_standby(volume, "resized")
-    refuse_invalid(check_size(command.size_bytes), possible_size(command.size_bytes))
+    refuse_unfit_size(state, command.size_bytes, volume.sector_bytes)
     if command.size_bytes < volume.size_bytes:
         raise RefusedError(
             Reason.CONFLICT,
             f"Volume '{volume.name}' has {volume.size_bytes} bytes and cannot shrink to "
             f"{command.size_bytes}: data beyond the new end would be lost.",
             "Copy what you need into a smaller volume.",
+        )
+    if is_exact_size(command.size_bytes) and (holder := older_holder(volume)):
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Volume '{volume.name}' is attached by {holder}, which may be too old for that size.",
+            possible_size(command.size_bytes),
         )
     if command.fence_seq != volume.fence_seq and resize_needs_fence(
         state, volume, command.size_bytes

@@ -1,7 +1,7 @@
 """Volumes, their data and their attachments."""
 
 import pytest
-from cluster.seams.content import BLOCK
+from cluster.seams.content import BLOCK, Content
 from cluster.seams.registry import STEP_SECONDS_MAX, after_restore, check, verb
 from harness.wait import eventually
 
@@ -14,6 +14,13 @@ VOLUMES_KEPT = 6
 @verb("volume create", weight=2)
 def create_volume(world):
     world.create_volume()
+
+
+@verb("volume create")
+def create_with_exact_size(world):
+    size, pool = world.some_size() - 512, world.pick(world.pools)
+    info = world.client.volumes().create(world.free_name(), size, pool=pool.name, sector_size=512)
+    world.scribble(world.add_volume(info, pool, size, Content()))
 
 
 @verb(weight=10)
@@ -48,6 +55,11 @@ def change_sector_size(world):
     volume, size = world.some_volume(), world.random.choice((512, 4096))
     world.note(f"{volume.name} to sectors of {size} B")
     world.detach(volume)
+    if volume.size % size:
+        with pytest.raises(ConflictError, match="multiple of 4096"):
+            world.client.volumes().set_sector_size(volume.name, size)
+        volume.size += -volume.size % size
+        world.client.volumes().resize(volume.name, volume.size)
     assert world.client.volumes().set_sector_size(volume.name, size).sector_bytes == size
     world.verify(volume)
 
@@ -124,6 +136,7 @@ def check_volumes(world):
 @after_restore
 def repeat_resizes_and_limits(world):
     for volume in world.volumes:
-        volume.size = max(volume.size, world.client.volumes().get(volume.name).size_bytes)
+        found = world.client.volumes().get(volume.name)
+        volume.size = max(volume.size + -volume.size % found.sector_bytes, found.size_bytes)
         world.client.volumes().resize(volume.name, volume.size)
         world.client.volumes().set_qos(volume.name, iops=volume.iops)

@@ -99,6 +99,7 @@ async def volumes(rpc, rest, url):
     for call in ("GetVolumeMap", "WatchVolumeMap"):
         await rpc(call, attachment_id=held.id, epoch=held.epoch, **one)
     await rpc("ReportStall", epoch=held.epoch, **one)
+    await rpc("ReportDevices", node_id="n")
     await rpc("SetVolumeContent", content=VOLUME_CONTENT_EXT4, **one)
     assert [v.name for v in (await rpc("ListVolumes", node_id="n")).volumes] == ["v"]
     await rpc("DetachVolume", attachment_id=held.id, **one)

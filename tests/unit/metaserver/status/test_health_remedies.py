@@ -11,7 +11,7 @@ from harness.virtual.clock import EPOCH_SECONDS
 
 from curve_py.cli.tree import app
 from curve_py.errors import UnauthenticatedError, UnavailableError
-from curve_py.proto import gateway_pb2, share_pb2
+from curve_py.proto import gateway_pb2, health_pb2, share_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.gateways import GatewayList, export_info, gateway_info
 from curve_py.records.security import SecurityStatus
@@ -107,6 +107,8 @@ def troubled_volumes():
     status.snapshots.failed_schedules.add(volume_name="v")
     for kind in ("paused", "empty", "uncovered", "failing", "late", "verify_failed"):
         status.policy_troubles.add(policy="p", kind=kind, owner="k")
+    for kind in health_pb2.DeviceTrouble.Kind.values():
+        status.device_troubles.add(kind=kind, node_id="n", volume_name="v", attachment_id=1)
     transfers = status.transfers
     for kind in ("load", "backup"):
         for state in ("failed", "waiting"):

@@ -1,0 +1,102 @@
+"""The block devices that do not work: what agents report, and the agents that have fallen silent.
+
+Nothing is replicated. An agent repeats its report while it has any trouble, so a new leader learns
+of it, and the report of an agent that is gone expires. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from itertools import chain, islice
+from typing import Any
+
+from curve_py import clock
+from curve_py.access.key import Role
+from curve_py.errors import InvalidError
+from curve_py.proto import health_pb2 as pb
+from curve_py.proto.common_pb2 import Empty
+from curve_py.types import DEVICE_TROUBLES_MAX
+from metaserver.api.conditions import as_own_node
+from metaserver.api.rpc import Calls, rpc, to
+from metaserver.domain.snapshot_index import By
+from metaserver.service.acting_key import is_visible
+
+KEPT_SECONDS = 60.0  # by then, an agent that has died with attachments counts as silent
+_TROUBLE_BYTES_MAX = 4096
+_AGENTS_MAX = 8  # of one node
+_SHOWN_MAX = 100  # of each kind
+_REPORTED_KINDS = (
+    pb.DeviceTrouble.KIND_LOST,
+    pb.DeviceTrouble.KIND_MISSING,
+    pb.DeviceTrouble.KIND_WAITING,
+)
+
+
+@dataclass
+class DeviceCalls(Calls):
+    # The time and the troubles of each report, by node and agent.
+    _reports: dict[str, dict[str, tuple[float, list[pb.DeviceTrouble]]]] = field(
+        default_factory=dict
+    )
+
+    @rpc(to(Role.NODE, when=as_own_node))
+    async def ReportDevices(self, request: pb.ReportDevicesRequest, _: Any) -> Empty:
+        self._replicator.require_leader()
+        troubles = list(request.troubles[:DEVICE_TROUBLES_MAX])
+        for each in troubles:
+            each.node_id = request.node_id
+        if (
+            len(request.troubles) > DEVICE_TROUBLES_MAX
+            or request.ByteSize() > (1 + len(troubles)) * _TROUBLE_BYTES_MAX
+            or any(each.ByteSize() > _TROUBLE_BYTES_MAX for each in troubles)
+        ):
+            raise InvalidError(
+                f"A report has at most {DEVICE_TROUBLES_MAX} devices of {_TROUBLE_BYTES_MAX} bytes."
+            )
+        of_node = self._reports.setdefault(request.node_id, {})
+        of_node.pop(request.agent_id, None)
+        if troubles and len(of_node) < _AGENTS_MAX:
+            of_node[request.agent_id] = clock.monotonic(), troubles
+        return Empty()
+
+    async def while_leading(self) -> None:
+        try:
+            await asyncio.Event().wait()
+        finally:
+            self._reports.clear()
+
+    def troubles(self) -> Iterator[pb.DeviceTrouble]:
+        """Those that the caller's key may see."""
+        reported = self._reported()
+        by_kind = ([each for each in reported if each.kind == kind] for kind in _REPORTED_KINDS)
+        for found in (*by_kind, self._of_silent_agents()):
+            visible = (each for each in found if is_visible(self._state, each.volume_id))
+            yield from islice(visible, _SHOWN_MAX)
+
+    def _reported(self) -> list[pb.DeviceTrouble]:
+        since = clock.monotonic() - KEPT_SECONDS
+        self._reports = {
+            node_id: recent
+            for node_id, of_node in self._reports.items()
+            if (recent := {agent: each for agent, each in of_node.items() if each[0] > since})
+        }
+        reports = (each for of_node in self._reports.values() for _, each in of_node.values())
+        return list(chain.from_iterable(reports))
+
+    def _of_silent_agents(self) -> Iterator[pb.DeviceTrouble]:
+        state = self._state
+        nodes = map(str, state.snapshots.keys_of(By.WATCHED_ON))
+        for node_id in self._meta.instances.without_agent(nodes):
+            for volume_id in state.snapshots.find(By.WATCHED_ON, node_id)[:DEVICE_TROUBLES_MAX]:
+                volume = state.volumes[volume_id]
+                for each in volume.attachments:
+                    if each.node_id == node_id:
+                        yield pb.DeviceTrouble(
+                            kind=pb.DeviceTrouble.KIND_SILENT,
+                            node_id=node_id,
+                            volume_id=volume_id,
+                            volume_name=volume.name,
+                            attachment_id=each.attachment_id,
+                        )

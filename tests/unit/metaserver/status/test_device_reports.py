@@ -1,0 +1,59 @@
+"""How long the leader shows the devices that agents report, and those of silent agents."""
+
+import asyncio
+
+import pytest
+
+from curve_py.client import AttachMode
+from curve_py.client.core.attachment import attach_request
+from curve_py.errors import InvalidError
+from curve_py.proto import health_pb2 as pb
+from curve_py.proto import meta_pb2
+from curve_py.service.instance import Instance, Service
+from curve_py.service.meta_client import AsyncMetaClient
+from curve_py.types import DEVICE_TROUBLES_MAX
+from metaserver.features.status.device_rpc import KEPT_SECONDS
+
+
+async def subjects(cluster):
+    report = await cluster.call("GetHealth", pb.GetHealthRequest())
+    return [each.subject for each in report.findings if each.code.startswith("device_")]
+
+
+async def report(cluster, agent_id, *names):
+    troubles = [{"kind": "KIND_LOST", "volume_name": name, "node_id": "other"} for name in names]
+    request = pb.ReportDevicesRequest(node_id="n", agent_id=agent_id, troubles=troubles)
+    await cluster.call("ReportDevices", request)
+
+
+async def test_a_report_lasts_until_its_own_agent_ends_it_or_is_gone(cluster):
+    await report(cluster, "first", "a")
+    await report(cluster, "second", "b")
+    assert await subjects(cluster) == ["n/a", "n/b"]
+    await report(cluster, "first")
+    assert await subjects(cluster) == ["n/b"]
+    await asyncio.sleep(KEPT_SECONDS)
+    assert not await subjects(cluster)
+    for names in (["a"] * (DEVICE_TROUBLES_MAX + 1), ["a" * 5000]):
+        with pytest.raises(InvalidError, match="at most"):
+            await report(cluster, "first", *names)
+
+
+async def test_only_a_recent_agent_that_stays_silent_is_a_finding(cluster):
+    await cluster.start_chunkservers(3)
+    await cluster.call("CreatePool", meta_pb2.CreatePoolRequest(name="default", copyset_count=1))
+    for name in ("new", "old"):
+        await cluster.call("CreateVolume", meta_pb2.CreateVolumeRequest(name=name, size_bytes=4096))
+        request = attach_request(name, AttachMode.EXCLUSIVE, "agent", refuse_when_attached=False)
+        request.node_id, request.knows_exact_size = name, name == "new"
+        await cluster.call("AttachVolume", request)
+    await asyncio.sleep(25)
+    assert await subjects(cluster) == ["new/new"]
+    async with AsyncMetaClient(cluster.addresses, cluster.client.credential) as client:
+        holding = Instance(Service.AGENT, "new", "here", None).attach_to(client)
+        await asyncio.sleep(1)
+        holding.cancel()
+    await asyncio.sleep(10)
+    assert not await subjects(cluster)
+    await asyncio.sleep(15)
+    assert await subjects(cluster) == ["new/new"]
