@@ -22,9 +22,12 @@ def main(arguments: list[str] | None = None) -> int:
     tree = load("curve_py.cli.tree")
     from typer import TyperException
 
+    from curve_py.cli.completion import answer_shell
     from curve_py.cli.output import PROGRAM, Output
     from curve_py.errors import CurveError, InvalidError
 
+    if (instruction := os.environ.get("_CURVE_COMPLETE", "")).startswith("complete_"):
+        answer_shell(instruction, lambda: tree.app(given, prog_name=PROGRAM))
     output = Output(as_json="--json" in given)
     failed = _HEALTH_ERROR if given[:1] == ["health"] else 1
     for argument in given:

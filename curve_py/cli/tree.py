@@ -10,6 +10,7 @@ import typer
 import typer.core
 import typer.main
 
+from curve_py.cli import completion
 from curve_py.cli.options import of_any_cluster
 from curve_py.cli.output import PROGRAM, Output
 from curve_py.cli.verb import Verb
@@ -56,6 +57,7 @@ class _Group(typer.core.TyperGroup):
         is_local = name in self.local or "dir" not in run.__annotations__
         verb.command(name, cls=Verb)(run if is_local else of_any_cluster(run))
         self.commands[name] = typer.main.get_command(verb)
+        completion.add_to(self.name or "", self.commands[name])
 
 
 def _group(

@@ -5,6 +5,7 @@ from curve_py.proto import gateway_pb2 as _gateway_pb2
 from curve_py.proto import health_pb2 as _health_pb2
 from curve_py.proto import host_pb2 as _host_pb2
 from curve_py.proto import mirror_pb2 as _mirror_pb2
+from curve_py.proto import names_pb2 as _names_pb2
 from curve_py.proto import policy_pb2 as _policy_pb2
 from curve_py.proto import qos_pb2 as _qos_pb2
 from curve_py.proto import repository_pb2 as _repository_pb2

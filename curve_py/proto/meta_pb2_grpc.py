@@ -11,6 +11,7 @@ from curve_py.proto import health_pb2 as curve__py_dot_proto_dot_health__pb2
 from curve_py.proto import host_pb2 as curve__py_dot_proto_dot_host__pb2
 from curve_py.proto import meta_pb2 as curve__py_dot_proto_dot_meta__pb2
 from curve_py.proto import mirror_pb2 as curve__py_dot_proto_dot_mirror__pb2
+from curve_py.proto import names_pb2 as curve__py_dot_proto_dot_names__pb2
 from curve_py.proto import policy_pb2 as curve__py_dot_proto_dot_policy__pb2
 from curve_py.proto import qos_pb2 as curve__py_dot_proto_dot_qos__pb2
 from curve_py.proto import repository_pb2 as curve__py_dot_proto_dot_repository__pb2
@@ -62,6 +63,11 @@ class MetaServiceStub:
                 '/curve.v1.MetaService/GetClusterStatus',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.GetClusterStatusRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.ClusterStatus.FromString,
+                _registered_method=True)
+        self.ListNames = channel.unary_unary(
+                '/curve.v1.MetaService/ListNames',
+                request_serializer=curve__py_dot_proto_dot_names__pb2.ListNamesRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_names__pb2.NameList.FromString,
                 _registered_method=True)
         self.EnableFeature = channel.unary_unary(
                 '/curve.v1.MetaService/EnableFeature',
@@ -688,6 +694,13 @@ class MetaServiceServicer:
 
     def GetClusterStatus(self, request, context):
         """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListNames(self, request, context):
+        """Since version 0.4.0.
+        """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
@@ -1524,6 +1537,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.GetClusterStatusRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.ClusterStatus.SerializeToString,
             ),
+            'ListNames': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListNames,
+                    request_deserializer=curve__py_dot_proto_dot_names__pb2.ListNamesRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_names__pb2.NameList.SerializeToString,
+            ),
             'EnableFeature': grpc.unary_unary_rpc_method_handler(
                     servicer.EnableFeature,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.EnableFeatureRequest.FromString,
@@ -2211,6 +2229,33 @@ class MetaService:
             '/curve.v1.MetaService/GetClusterStatus',
             curve__py_dot_proto_dot_meta__pb2.GetClusterStatusRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.ClusterStatus.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListNames(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ListNames',
+            curve__py_dot_proto_dot_names__pb2.ListNamesRequest.SerializeToString,
+            curve__py_dot_proto_dot_names__pb2.NameList.FromString,
             options,
             channel_credentials,
             insecure,

@@ -114,6 +114,10 @@ class SnapshotIndex:
     def attempts(self) -> list[int]:
         return list(self._found[By.ATTEMPT])
 
+    def volume_names(self) -> list[str]:
+        """The parts before "@" of the listed snapshots."""
+        return list(self._found[By.VOLUME_NAME])
+
     def policy_names(self) -> list[str]:
         """Also of deleted policies that a volume still names."""
         return list(self._found[By.POLICY])

@@ -90,6 +90,7 @@ from metaserver.features.status.device_rpc import DeviceCalls
 from metaserver.features.status.evaluation import HealthCalls
 from metaserver.features.status.health_metrics import HealthMetrics
 from metaserver.features.status.lag_watch import LagWatch
+from metaserver.features.status.name_rpc import NameCalls
 from metaserver.features.status.operator_rpc import OperatorCalls
 from metaserver.features.status.rpc import StatusCalls
 from metaserver.features.status.transfer_metrics import TransferMetrics
@@ -288,6 +289,7 @@ def assemble(
         MemberCalls(*base, membership, listed, node),
         HistoryCalls(*base, listed, node, reopen),
         HostCalls(*base),
+        NameCalls(*base, listed.members),
         EventCalls(*base),
         RestoreCalls(*base, restore),
         operator,

@@ -36,7 +36,7 @@ EXCLUSIVE, READ_ONLY = pb.ATTACH_MODE_EXCLUSIVE, pb.ATTACH_MODE_READ_ONLY
 ROLES = {role[0].upper(): role for role in Role} | {"a": "admin", "p": "provisioner", "v": "viewer"}
 RPCS = {
     "AaPpVvNSGW": """GetNodeStatus GetMemberView GetClusterInfo GetTrust GetOwnKey ListChunkservers
-        ListPools ListCopysets GetVolume HoldName""",
+        ListPools ListCopysets GetVolume HoldName ListNames""",
     "AaPpVv": """GetClusterStatus GetSecurity GetActivity GetVolumeUsage ListMetaservers ListTasks
         ListRepositories
         ListPolicies ListProtection
@@ -278,6 +278,10 @@ def test_a_pool_limits_what_a_key_changes_and_sees(cluster, clients, tmp_path):
     ):
         forbidden(tenant, method, **fields)
     assert [each.name for each in tenant.volumes().list()] == ["in"]
+    for kind, names in {"volume": ["in"], "snapshot": ["in@s"], "pool": ["own"], "key": []}.items():
+        assert call(tenant, "ListNames", kind=kind).names == names
+        assert not any(call(clients[each], "ListNames", kind=kind).names for each in "NSGW")
+    assert not call(tenant, "ListNames", kind="snapshot", prefix="out@").names
     for noun, name in (("volumes", "in"), ("snapshots", "in@s"), ("pools", "own")):
         assert [each["name"] for each in api(f"GET /{noun}?limit=1").json()[noun]] == [name]
     listing = f"GET /backups?url={directory['url']}"

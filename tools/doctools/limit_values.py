@@ -19,6 +19,7 @@ from curve_py.access import certificates
 from curve_py.backup.documents import DOCUMENT_BYTES_MAX, SEGMENTS_MAX
 from curve_py.backup.patience import PATIENCE_SECONDS
 from curve_py.cli.cluster.dashboard import _VALID_SECONDS_MAX as TOKEN_SECONDS_MAX
+from curve_py.cli.completion import WAIT_SECONDS as COMPLETION_SECONDS
 from curve_py.cli.metadata.restore import _BACKUP_BYTES_MAX as COMPRESSED_BYTES_MAX
 from curve_py.discovery.host_layout import DISKS_MAX, STORES_PER_DISK_MAX
 from curve_py.host.disks import _DEVICE_BYTES_MIN
@@ -49,6 +50,7 @@ from metaserver.features.pools.growth import COPYSETS_DEFAULT_MIN, REPLICAS_PER_
 from metaserver.features.restore.reconciling.layouts import RIVALS_MAX
 from metaserver.features.restore.restoring import BACKUP_BYTES_MAX, DIFFERENCES_MAX
 from metaserver.features.snapshots.commands.image_copies import CLONES_PER_PLACEMENT
+from metaserver.features.status.name_rpc import NAMES_MAX
 from metaserver.features.status.rpc import _TROUBLES_MAX
 from metaserver.features.transfers.records import ENDED_MAX
 from metaserver.features.transfers.room import LOAD_FILL_PERCENT_MAX
@@ -74,6 +76,8 @@ def _stores() -> dict[str, str]:
         "differing_chunks": count(constant(reconciler, "kDifferencesMax")),
         "fence_bytes": count(constant("copyset/state/fences.h", "kChargedBytes")),
         "fence_space": format_size(share_bytes * constant(fences, "kAdmittedShares")),
+        "completed_names": count(NAMES_MAX),
+        "completion_wait": f"{COMPLETION_SECONDS:g} s",
         "host_disks": count(DISKS_MAX),
         "stores_per_disk": count(STORES_PER_DISK_MAX),
         "nearly_full": f"{NEARLY_FULL_PERCENT} %",

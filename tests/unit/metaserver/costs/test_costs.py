@@ -31,6 +31,7 @@ MAY_READ = {
         "GetHistory",
         "ReadMetadata",
         "RevokeKey",
+        "ListNames (volume)",
         "GET /volumes (search)",
         "GET /volumes (sort)",
         "GET /volumes (health)",
@@ -47,6 +48,7 @@ MAY_READ = {
         "ReadMetadata",
         "RevokeKey",
         "WorkerHeartbeat",
+        "ListNames (task)",
         "GET /status",
         "GET /health",
         "GET /protection (all)",
@@ -139,6 +141,12 @@ async def volumes(rpc, rest, url):
 
 
 async def lists(rpc, rest, url):
+    for kind in ("volume", "trash"):
+        assert "other-1" in (await rpc("ListNames (volume)", kind=kind)).names
+    assert (await rpc("ListNames (task)", kind="task")).names
+    assert (await rpc("ListNames", kind="policy")).names == ["all"]
+    for prefix in ("", "other-1@"):
+        assert (await rpc("ListNames", kind="snapshot", prefix=prefix)).names
     for path in ("volumes", "snapshots", "trash", "tasks"):
         assert (await rest(f"GET /{path}", limit=2))["next"]
     for path in ("status", "health", "session", "events", "chunkservers", "metaservers", "pools"):
@@ -167,6 +175,7 @@ async def backups(rpc, rest, url):
     await rest("POST /repositories", "", {"name": "r", "url": f"{url}/r"})
     await rest("PATCH /repositories/{name}", "r", {"url": f"{url}/moved"})
     await rest("GET /repositories")
+    assert (await rpc("ListNames", kind="repository")).names == ["r"]
     await rest("GET /repositories/{name}", "r")
     await rpc("UnwrapDataKey", name="r")
     await rpc("UseRepository", name="r")
@@ -198,6 +207,7 @@ async def mirrors(rpc, rest, url):
         "CreateMirror", name="m", target={"url": url}, every_seconds=60, volumes=[{"name": "m"}]
     )
     await rest("GET /mirrors")
+    assert (await rpc("ListNames", kind="mirror")).names == ["m"]
     await rest("GET /mirrors/{name}", "m")
     for call in ("SyncMirror", "StepMirror"):
         await rpc(call, name="m")
@@ -221,6 +231,7 @@ async def shares_and_exports(rpc, rest, url):
     await rpc("DeleteShareDirectory", **one)
     await rest("POST /shares", "", {"name": "t", "size": "1GiB"})
     await rest("GET /shares")
+    assert (await rpc("ListNames", kind="share")).names == ["s", "t"]
     await rest("GET /shares/{name}", "t")
     await rest("PATCH /shares/{name}", "t", {"allow": ["127.0.0.0/8"]})
     await rest("POST /shares/{name}/resize", "t", {"size": "2GiB"})
@@ -231,6 +242,7 @@ async def shares_and_exports(rpc, rest, url):
     for call in ("CreateExport", "UpdateExport"):
         await rpc(call, name="e", any_host=True)
     await rpc("ListExports")
+    assert (await rpc("ListNames", kind="export")).names == ["e"]
     for call in ("GetExport", "DeleteExport"):
         await rpc(call, name="e")
     await rpc("GatewayHeartbeat", stopped=True, number=2, **gateway)
