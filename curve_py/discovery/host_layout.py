@@ -12,6 +12,11 @@ from curve_py.user_files import expand_home
 
 ENV_ROOT = "CURVE_ROOT"
 METASERVER_PORTS = {"grpc_listen": 7101, "peer_listen": 7201, "http_listen": 7301}
+SERVICE_PORTS = {
+    "gateway": {"nvme_listen": 4420, "http_listen": 7701},
+    "share-server": {"http_listen": 7305},
+    "worker": {"http_listen": 7306},
+}
 DISKS_MAX = 99  # the ports of a further one would be those of the first
 STORES_PER_DISK_MAX = 16
 
@@ -33,10 +38,15 @@ class Layout:
         self.metaserver_dir = self.data_dir / "meta"
         self.state_dir = self.root / "var/lib/curve-state"  # the StateDirectory of the units
         self.agent_dir = self.root / "var/lib/curve-agent"
+        self.share_server_dir = self.root / "var/lib/curve-share-server"
 
     def settings_file(self, service: str) -> Path:
         """`service` is metaserver, agent, chunkserver-N, or client for the command itself."""
         return self.settings_dir / f"{service}.toml"
+
+    def key_file(self, service: str) -> Path:
+        """The service can store a later certificate authority beside it."""
+        return self.state_dir / f"{service}.key"
 
     def services(self) -> list[str]:
         """The services that have settings."""

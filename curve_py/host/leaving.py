@@ -7,11 +7,13 @@ last, so the command can be repeated. Blocks, as long as replicas move.
 from __future__ import annotations
 
 import contextlib
+import os
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from curve_py.access.key import Key
+from curve_py.access.host_keys import SERVICE_ROLES, host_key_name
+from curve_py.access.key import Key, Role
 from curve_py.client.agent import AgentClient
 from curve_py.discovery.host_layout import Layout
 from curve_py.errors import ConflictError, CurveError
@@ -19,7 +21,8 @@ from curve_py.host import own_disks, retiring
 from curve_py.host.disks import live_disks
 from curve_py.host.host import Host, locked, not_joined, open_host
 from curve_py.host.record import HostRecord
-from curve_py.host.services import Services, unit_name
+from curve_py.host.retiring_services import check_replaceable, retire_services
+from curve_py.host.services import Services
 from curve_py.local.settings_files import set_key
 
 _SERVING_OTHERS = {"gateway": "exports", "share-server": "shares"}
@@ -62,7 +65,42 @@ def leave(
     return Departure(record.name, advice)
 
 
+def remove_services(
+    host: Host, roles: Sequence[str], *, accept_risk: bool, local: bool
+) -> Departure:
+    """Takes only these optional services off the host. Raises CurveError, OSError."""
+    name, layout = host.record.name, host.layout
+    may_ask = not local and not isinstance(host.cluster.credential.held(), Key)
+    for role in () if accept_risk else _SERVING_OTHERS.keys() & roles:
+        if may_ask and layout.key_file(role).exists():
+            check_replaceable(host.cluster, name, [role])
+        elif host.services.is_active(role):
+            raise ConflictError(
+                f"This host cannot tell whether other hosts depend on its {role}.",
+                f"See that another one can take over its {_SERVING_OTHERS[role]}, and give "
+                "--accept-risk.",
+            )
+    advice = [] if host.services.uses_systemd else [f"Stop these now: {', '.join(roles)}."]
+    for role in roles:
+        host.services.remove(role)
+        if may_ask:
+            retire_services(host.cluster, name, [role])
+        else:
+            commands = [f"curve key revoke {host_key_name(role, name)} --forget"]
+            commands += [f"curve gateway remove {name}"] * (role == Role.GATEWAY)
+            advice.append(f"On a host with servers, run: {'; '.join(commands)}")
+        for file in layout.state_dir.glob(f"{layout.key_file(role).name}*"):  # with its updates
+            file.unlink()
+    return Departure(name, advice)
+
+
 def _check_unused(layout: Layout, services: Services) -> None:
+    for service in _SERVING_OTHERS:
+        if services.is_active(service):
+            raise ConflictError(
+                f"This host runs a {service}, on which other hosts may depend.",
+                f"Remove it first: curve leave --{service}",
+            )
     socket, devices = layout.agent_dir / "agent.sock", []
     with contextlib.suppress(CurveError), AgentClient(socket) as agent:
         devices = list(agent.list(seconds=5).devices) if socket.exists() else []
@@ -71,13 +109,6 @@ def _check_unused(layout: Layout, services: Services) -> None:
             f"This host has attached {', '.join(repr(each.volume_name) for each in devices)}.",
             "Unmount each volume, and run: curve volume detach NAME",
         )
-    for service, served in _SERVING_OTHERS.items():
-        if services.is_active(service):
-            raise ConflictError(
-                f"This host runs a {service}, on which other hosts may depend.",
-                f"See that another one can take over its {served}, and run: systemctl stop "
-                f"{unit_name(service)}",
-            )
 
 
 def _leave_cluster(host: Host, consent: retiring.Consent) -> list[str]:
@@ -88,6 +119,7 @@ def _leave_cluster(host: Host, consent: retiring.Consent) -> list[str]:
         retiring.check_metaserver_can_go(host.cluster, own.node_id)
     stores = filter(None, (own_disks.store_of(host, disk) for disk in disks))
     retiring.retire_stores(host.cluster, [s.store_id for s in stores], consent, host.note)
+    retire_services(host.cluster, host.record.name, SERVICE_ROLES)
     for disk in disks:
         own_disks.take_off(host, disk)
     if own:
@@ -107,6 +139,8 @@ def _clean(layout: Layout, services: Services) -> None:
     services.remove_units()
     for folder in (layout.state_dir, layout.agent_dir):
         shutil.rmtree(folder, ignore_errors=True)
+    if not any(os.path.ismount(path) for path, _, _ in os.walk(layout.share_server_dir)):
+        shutil.rmtree(layout.share_server_dir, ignore_errors=True)  # never the files of a share
     for file in (layout.settings_file("client"), layout.secret_file, layout.record_file):
         file.unlink(missing_ok=True)
     (layout.settings_dir / ".lock").unlink()

@@ -160,6 +160,9 @@ def _edits(layout: Layout, moves: Mapping[str, str], known: list[str]) -> dict[P
     """If any file changes, all get the metaservers that the services have learnt since."""
     files = {path: read_settings(path) for path in sorted(layout.settings_dir.glob("*.toml"))}
     texts = {path: with_hosts(text, moves) for path, text in files.items()}
+    shares = layout.settings_file("share-server")  # its address has no port
+    if shares in texts and (old := read_toml(shares).get("address", "")) in moves:
+        texts[shares] = with_key(shares, texts[shares], "address", moves[old])
     roster = _roster_file(layout)
     if texts == files and not (roster and with_hosts(text := roster.read_text(), moves) != text):
         return {}
@@ -180,7 +183,8 @@ def _roster_file(layout: Layout) -> Path | None:
 def _apply(layout: Layout, edits: Mapping[Path, str]) -> None:
     for path, text in edits.items():
         rewrite(path, text)
-    for folder in (layout.state_dir, layout.agent_dir):  # the settings now name them all
+    # The settings now name them all.
+    for folder in (layout.state_dir, layout.agent_dir, layout.share_server_dir):
         shutil.rmtree(folder / "metaservers", ignore_errors=True)
 
 

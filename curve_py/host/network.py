@@ -20,6 +20,7 @@ from curve_py.errors import (
     InvalidError,
     UnauthenticatedError,
     UnavailableError,
+    UnsupportedError,
 )
 from curve_py.service.joining import (
     ANSWER_BYTES_MAX,
@@ -89,10 +90,10 @@ def fetch_credentials(token: JoinToken, node: NodeClaim | None) -> Credentials |
         try:
             status, body = _post(address, request.body)
             if status == 200:
-                return request.open_answer(body)
+                return _complete(request.open_answer(body), node)
             if status == 401 and (reason := body[:200].decode(errors="replace")).isprintable():
                 refusal = UnauthenticatedError(reason, NEW_TOKEN)
-        except (UnauthenticatedError, UnavailableError) as error:
+        except (UnauthenticatedError, UnavailableError, UnsupportedError) as error:
             refusal = error
         except urllib3.exceptions.HTTPError:
             continue
@@ -100,6 +101,20 @@ def fetch_credentials(token: JoinToken, node: NodeClaim | None) -> Credentials |
         f"No metaserver that admits hosts answers at {', '.join(token.http_addresses)}.",
         "Check that one of this version runs there, and that no firewall blocks the port.",
     )
+
+
+def services_unsupported() -> UnsupportedError:
+    return UnsupportedError(
+        "Metaservers before version 0.4.0 give no keys for services by a token.",
+        "Finish the upgrade first: curve upgrade",
+    )
+
+
+def _complete(answer: Credentials | NodeGrant, node: NodeClaim | None) -> Credentials | NodeGrant:
+    granted = answer.services if isinstance(answer, NodeGrant) else ()
+    if node and set(granted) != set(node.service_keys):
+        raise services_unsupported()
+    return answer
 
 
 def _post(address: str, body: bytes) -> tuple[int, bytes]:

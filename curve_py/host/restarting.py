@@ -24,7 +24,7 @@ from curve_py.discovery.host_layout import Layout
 from curve_py.errors import CurveError, UnavailableError
 from curve_py.host.doctor import choose
 from curve_py.host.host import locked
-from curve_py.host.services import Services, unit_name
+from curve_py.host.services import Services, kind_of, unit_name
 from curve_py.linux.programs import run_program
 from curve_py.local.processes import clean_environment, console_script
 from curve_py.proto import agent_pb2
@@ -37,10 +37,6 @@ _KEEPER_SECONDS = 120.0
 _PROBES = {"metaserver": "/healthz", "chunkserver": "/readyz"}
 _REPLACED = re.compile(r"(?m) /\S*(\.so[.\d]*|/python[.\d]*) \(deleted\)$")
 _NATIVE_FOLDER = re.compile(r"(?m) (/.*/curve_py/_native)/")
-
-
-def kind_of(service: str) -> str:
-    return re.sub(r"-\d+$", "", service)
 
 
 class HostServices:

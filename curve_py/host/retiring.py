@@ -15,6 +15,7 @@ from curve_py.client import ChunkserverInfo, Cluster
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.members.operations import ListedMetaserver
 from curve_py.errors import ConflictError, CurveError, NotFoundError, UnavailableError
+from curve_py.host.retiring_services import check_replaceable, retire_services, services_of
 from curve_py.proto import meta_pb2 as pb
 from curve_py.volume_map import split_address
 
@@ -121,7 +122,8 @@ def remove_host(
     nodes = {name, *(store.server for store in stores)}
     in_use = _uses(cluster, nodes)
     keys = [k.name for k in cluster.keys().list() if k.role == "node" and k.subject in nodes]
-    if not (stores or metaservers or in_use or keys):
+    services = {node: roles for node in nodes if (roles := services_of(cluster, node))}
+    if not (stores or metaservers or in_use or keys or services):
         raise NotFoundError(
             f"The cluster has no host '{name}'.",
             "Give a server of `curve chunkserver list`, a node of `curve key list`, or the IP "
@@ -139,7 +141,10 @@ def remove_host(
                 "If it is gone for good, give --lost.",
             )
         check_metaserver_can_go(cluster, member.node_id)
+    for node, roles in () if consent.accept_risk else services.items():
+        check_replaceable(cluster, node, roles)
     retire_stores(cluster, [store.store_id for store in stores], consent, note)
+    retired = [key for node in services for key in retire_services(cluster, node, services[node])]
     for volume_id, _, node in in_use:
         request = pb.UnpublishVolumeRequest(volume_id=volume_id, node_id=node)
         cluster.client.call("UnpublishVolume", request, FENCE_SECONDS)
@@ -151,7 +156,7 @@ def remove_host(
         [store.store_id for store in stores],
         [member.node_id for member in metaservers],
         [volume for _, volume, _ in in_use],
-        keys,
+        [*keys, *retired],
     )
 
 

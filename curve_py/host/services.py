@@ -41,6 +41,10 @@ _SYSTEM_FILES = {
 }
 
 
+def kind_of(service: str) -> str:
+    return re.sub(r"-\d+$", "", service)
+
+
 def unit_name(service: str) -> str:
     return f"curve-{re.sub(r'^chunkserver-', 'chunkserver@', service)}.service"
 
@@ -112,13 +116,15 @@ class Services:
         )
         if present == held or is_older:
             return
-        owner = pwd.getpwnam(USER).pw_uid if self._layout.is_system else -1
-        write_file(file, held, owner, bare=generation == 0)
+        write_file(file, held, self._owner(), bare=generation == 0)
         fresh = link.with_suffix(".new")
         fresh.unlink(missing_ok=True)
         fresh.symlink_to(file)
         fresh.replace(link)
         sync_folder(link.parent)
+
+    def write_key(self, service: str, key: Key) -> None:
+        write_file(self._layout.key_file(service), key, self._owner())
 
     def write_settings(self, service: str, keys: Mapping[str, object], tables: str = "") -> None:
         lines = [
@@ -232,17 +238,18 @@ class Services:
         return self.uses_systemd and run_program(*command, check=False).returncode == 0
 
     def _program(self, service: str) -> list[str]:
-        program = console_script(f"curve-{service.partition('-')[0]}")
-        state = self._layout.agent_dir if service == "agent" else self._layout.state_dir
+        program = console_script(f"curve-{kind_of(service)}")
+        own = {"agent": self._layout.agent_dir, "share-server": self._layout.share_server_dir}
+        state = own.get(service, self._layout.state_dir)
         settings = self._layout.settings_file(service)
         return ["env", f"STATE_DIRECTORY={state}", program, "--config", str(settings)]
 
     def _setpriv(self, service: str) -> list[str]:
-        if service == "agent" or not self._layout.is_system:
+        if service in ("agent", "share-server") or not self._layout.is_system:
             return []
         groups = (
             "--clear-groups"
-            if service == "metaserver"
+            if kind_of(service) != "chunkserver"
             else f"--groups={grp.getgrnam('disk').gr_gid}"
         )
         return ["setpriv", f"--reuid={USER}", f"--regid={pwd.getpwnam(USER).pw_gid}", groups]
@@ -251,6 +258,9 @@ class Services:
         if found[1] == "opt":
             return unit_word(Path(console_script("curve")).with_name(Path(found[0]).name))
         return unit_word(self._layout.root / found[0][1:]).replace("-%%i", "-%i")
+
+    def _owner(self) -> int:
+        return pwd.getpwnam(USER).pw_uid if self._layout.is_system else -1
 
     def _give(self, path: Path) -> None:
         if self._layout.is_system:

@@ -1,8 +1,8 @@
 """The order of `curve init` and `curve join`: all checks first, and then the changes.
 
 Invariants: a refused host, address, token or disk leaves everything as it was. A command that was
-interrupted anywhere can be repeated. The settings of a finished service are never rewritten.
-Blocks.
+interrupted anywhere can be repeated. The settings of a finished service change only where an
+option asks for it. Blocks.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from curve_py.access.credential import Credential
+from curve_py.access.host_keys import SERVICE_ROLES
 from curve_py.access.key import PRIVATE_KEY_BYTES, Key
 from curve_py.access.keyring import SECRET_BYTES, Authority, Keyring
 from curve_py.access.steps import new_keyring
@@ -33,10 +34,11 @@ from curve_py.host.first_pool import ensure_first_pool
 from curve_py.host.host import Host, changed_by_another, locked
 from curve_py.host.memory_check import memory_warning
 from curve_py.host.record import DiskRecord, HostRecord, MetaserverRecord
+from curve_py.host.service_step import ServiceStep
 from curve_py.host.services import Services
 from curve_py.host.taking_back import check_taken_back
 from curve_py.rules.pool_settings import parse_disk_class
-from curve_py.service.joining import NEW_TOKEN, Credentials, JoinToken, NodeClaim
+from curve_py.service.joining import NEW_TOKEN, Credentials, JoinToken, NodeClaim, token_remedy
 from curve_py.types import NODE_CHARACTERS_MAX
 from curve_py.volume_map import split_address
 
@@ -55,6 +57,8 @@ class Options:
     zone: str
     start: bool
     stores_per_disk: int | None = None
+    services: Sequence[str] = ()  # of SERVICE_ROLES
+    nvme_listen: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +78,7 @@ class Setup:
         self._disk_class = options.disk_class and parse_disk_class(options.disk_class)
         self._services = Services(layout, start=options.start)
         self._services.check_host()
+        self._optional = ServiceStep(layout, options.services, options.nvme_listen)
         self._found = HostRecord.load(layout.record_file)
         self._has_secret = layout.secret_file.exists()
         if self._found is None and (self._has_secret or any(layout.settings_dir.glob("*.toml"))):
@@ -142,25 +147,36 @@ class Setup:
             )
         if token is None:
             if not (client and found and found.finished and isinstance(held, Key)):
+                services = () if has_servers else self._options.services
                 raise InvalidError(
-                    "This host is in no cluster yet, so it needs a token.", NEW_TOKEN
+                    "This host is in no cluster yet, so it needs a token.",
+                    token_remedy(services) if services else NEW_TOKEN,
                 )
             if has_servers:
                 raise InvalidError(
                     "This host has only a node's key, so it needs a token to run servers.",
                     NEW_TOKEN,
                 )
+            if lacking := self._optional.new_public_keys():
+                raise InvalidError(
+                    "This host has only a node's key, so it needs a token for a service's key.",
+                    token_remedy(lacking),
+                )
             return self._join_as_node(found.cluster_id, client.metaservers, held, None)
         private_key = (
             held.private_key if isinstance(held, Key) else secrets.token_bytes(PRIVATE_KEY_BYTES)
         )
         name = found.name if found else self._options.name or socket.gethostname()
-        claim = None if has_servers else NodeClaim(name, public_half(private_key), check_only=True)
+        claim = None if has_servers else self._claim(name, private_key, check_only=True)
         answer = network.fetch_credentials(token, claim)
         if isinstance(answer, Credentials):
             return self._join_with_keyring(answer, metaserver, replaces, pool)
         key = Key(answer.key_name, private_key, answer.trusted)
         return self._join_as_node(answer.cluster_id, answer.metaservers, key, token)
+
+    def _claim(self, name: str, private_key: bytes, *, check_only: bool) -> NodeClaim:
+        service_keys = self._optional.new_public_keys()
+        return NodeClaim(name, public_half(private_key), check_only, service_keys)
 
     def _join_as_node(
         self, cluster_id: str, metaservers: Sequence[str], key: Key, token: JoinToken | None
@@ -170,12 +186,15 @@ class Setup:
             raise self._other_cluster()
         with Cluster(metaservers, Credential(key)) as cluster:
             host = Host(self._layout, self._services, record, cluster, self._note)
+            self._optional.check(host)
             with self._changing(host, key):
+                self._optional.store_keys(host, key.trusted)
                 if token:  # only now that the key is durable, so that a repetition has the same one
-                    claim = NodeClaim(record.name, public_half(key.private_key), check_only=False)
+                    claim = self._claim(record.name, key.private_key, check_only=False)
                     network.fetch_credentials(token, claim)
                 calls.run(cluster.client, own_key())  # fails if the key does not work from here
                 self._set_up_disks_and_agent(host, [])
+                self._optional.start(host)
         advice = f"This host has the key {key.name}, and can use the volumes published to it."
         return Outcome(record, self._commands(record), self._services.uses_systemd, [advice])
 
@@ -193,6 +212,7 @@ class Setup:
             host = Host(self._layout, self._services, record, cluster, self._note)
             disks = self._plan_disks(record)
             self._check_identity(host, disks)
+            self._optional.check(host)
             if metaserver is None and (record.finished or not disks):
                 metaserver = False
             if metaserver is not False:
@@ -200,6 +220,8 @@ class Setup:
             own = metaserver_step.plan_metaserver(host, metaserver, replaces)
             with self._changing(host, credentials.keyring):
                 self._set_up_disks_and_agent(host, disks)
+                self._optional.create_keys(host)
+                self._optional.start(host)
                 if own:  # last, so that no quorum depends on a host whose setup has failed
                     metaserver_step.set_up_metaserver(
                         host, own, is_optional=not (metaserver or replaces), replaces=replaces
@@ -305,7 +327,7 @@ class Setup:
         names = ["metaserver", *(d.service for d in record.disks if d.initialized), "agent"]
         return {
             name: self._services.command(name)
-            for name in names
+            for name in (*names, *map(str, SERVICE_ROLES))
             if self._layout.settings_file(name).exists()
         }
 

@@ -29,7 +29,8 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
-from curve_py.host.restarting import HostServices, kind_of
+from curve_py.host.restarting import HostServices
+from curve_py.host.services import kind_of
 from curve_py.proto import host_pb2 as pb
 from curve_py.proto import meta_pb2
 from curve_py.rules.stopping import Server, stragglers
@@ -76,6 +77,11 @@ class Upgrade:
             members = self.cluster.status().metaservers
         except ForbiddenError:
             self.note("This host has only a node's key, so it upgrades only itself.")
+            self.outcome.left += [
+                f"The {each.name} is outdated. Run the command on a host with servers."
+                for each in self.local.report().services
+                if each.outdated and each.name != "agent"
+            ]
             return self.outcome
         for address in sorted(filter(None, (member.grpc_address for member in members))):
             self._wait(partial(self._metaserver_step, address))

@@ -19,6 +19,8 @@ _PACKAGES = {
     "systemctl": "systemd",
     "udevadm": "udev",
     "useradd": "passwd",
+    "ganesha.nfsd": "nfs-ganesha-vfs",
+    "mkfs.xfs": "xfsprogs",
     "ip": "iproute2",
     "journalctl": "systemd",
 }

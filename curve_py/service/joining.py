@@ -13,7 +13,7 @@ import hmac
 import json
 import re
 import secrets
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
@@ -23,6 +23,7 @@ from pyrage.x25519 import Identity, Recipient
 
 from curve_py import clock
 from curve_py.access.encoding import TEXT_BYTES_MAX, decode, encode
+from curve_py.access.host_keys import SERVICE_ROLES
 from curve_py.access.keyring import Keyring
 from curve_py.addresses import parse_addresses
 from curve_py.errors import CurveError, ErrorKind, InvalidError, UnauthenticatedError, error_of_kind
@@ -34,7 +35,7 @@ _VALID_SECONDS_MAX = 30 * 86400  # because a single token cannot be revoked
 _NODE_ONLY = ".node"
 NEW_TOKEN = "`curve join-token` on a host with servers prints a new one."
 _PREFIX = "curve1-"
-_TOKEN = re.compile(rb"([!-~]+) ([0-9]{1,12}\.[0-9a-f]{8}(?:\.node)?) (.{32})", re.DOTALL)
+_TOKEN = re.compile(rb"([!-~]+) ([0-9]{1,12}\.[0-9a-f]{8}(?:\.[a-z-]+)*) (.{32})", re.DOTALL)
 _ALGORITHM = "HS256"
 
 
@@ -53,6 +54,7 @@ class NodeClaim:
     name: str
     public_key: bytes
     check_only: bool
+    service_keys: Mapping[str, bytes] = field(default_factory=dict)  # public ones, by role
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +63,17 @@ class NodeGrant:
     key_name: str
     trusted: str
     metaservers: Sequence[str]
+    services: Sequence[str] = ()  # the roles of the claim's service_keys
+
+
+def token_remedy(services: Collection[str]) -> str:
+    options = " ".join(f"--{role}" for role in services)
+    return f"`curve join-token {options}` on a host with servers prints a token for that."
+
+
+def check_services(services: Collection[str]) -> None:
+    if not set(services) <= set(SERVICE_ROLES):
+        raise InvalidError("A host has no such service.", f"Use: {', '.join(SERVICE_ROLES)}.")
 
 
 def check_validity(seconds: int) -> None:
@@ -71,7 +84,9 @@ def check_validity(seconds: int) -> None:
 @dataclass(frozen=True, slots=True)
 class JoinToken:
     http_addresses: Sequence[str]
-    token_id: str  # the time at which it expires, a dot, random digits, and perhaps ".node"
+    # With dots between them: the time at which it expires, random digits, and perhaps services and
+    # "node". That word is last, because by it older metaservers know to withhold the secret.
+    token_id: str
     key: bytes = field(repr=False)
 
     @classmethod
@@ -81,8 +96,12 @@ class JoinToken:
         http_addresses: Sequence[str],
         expires_at_seconds: int,
         node_only: bool = False,
+        services: Collection[str] = (),
     ) -> JoinToken:
-        token_id = f"{expires_at_seconds}.{secrets.token_hex(4)}{_NODE_ONLY if node_only else ''}"
+        check_services(services)
+        kind = "".join(f".{role}" for role in SERVICE_ROLES if role in services)
+        kind += _NODE_ONLY if node_only or services else ""
+        token_id = f"{expires_at_seconds}.{secrets.token_hex(4)}{kind}"
         return cls(http_addresses, token_id, _key(secret, token_id))
 
     @classmethod
@@ -113,6 +132,9 @@ class JoinToken:
     def is_node_only(self) -> bool:
         return self.token_id.endswith(_NODE_ONLY)
 
+    def admits(self, services: Collection[str]) -> bool:
+        return not self.is_node_only or set(services) <= set(self.token_id.split(".")[2:-1])
+
     def belongs_to(self, keyring: Keyring) -> bool:
         """Whether a present or an earlier secret of the keyring has issued it."""
         known = (*keyring.secrets, *keyring.retired)
@@ -128,7 +150,7 @@ class JoinRequest:
         claims = {
             "aud": "metaserver",
             "recipient": str(self._identity.to_public()),
-            "node": node and {**asdict(node), "public_key": node.public_key.hex()},
+            "node": node and json.loads(json.dumps(asdict(node), default=bytes.hex)),
         }
         self.body = jwt.encode(claims, token.key, _ALGORITHM, {"kid": token.token_id}).encode()
 
@@ -182,8 +204,11 @@ def verify_request(keyring: Keyring, request: bytes) -> VerifiedRequest:
 def _claim_of(fields: Any) -> NodeClaim:
     if not str.isprintable(fields["name"]):
         raise ValueError
+    keys = {role: bytes.fromhex(key) for role, key in dict.items(fields.get("service_keys", {}))}
+    if not keys.keys() <= set(SERVICE_ROLES):
+        raise ValueError
     return NodeClaim(
-        fields["name"], bytes.fromhex(fields["public_key"]), bool(fields["check_only"])
+        fields["name"], bytes.fromhex(fields["public_key"]), bool(fields["check_only"]), keys
     )
 
 
@@ -191,7 +216,8 @@ def _fields_of(outcome: Credentials | NodeGrant | CurveError) -> dict[str, Any]:
     if isinstance(outcome, CurveError):
         return {"error": [outcome.kind, outcome.message, outcome.remedy]}
     if isinstance(outcome, NodeGrant):
-        return {"node": asdict(outcome)}
+        grant = asdict(outcome)  # older hosts refuse an unknown field in it
+        return {"services": grant.pop("services"), "node": grant}
     keyring = outcome.keyring
     text = encode(keyring) if keyring.generation else keyring.secret.hex()
     return {"secret": text, "metaservers": outcome.metaservers}
@@ -202,7 +228,7 @@ def _outcome_of(fields: Any) -> Credentials | NodeGrant:
         kind, message, remedy = fields["error"]
         raise error_of_kind(ErrorKind(kind), message, remedy)
     if "node" in fields:
-        return NodeGrant(**fields["node"])
+        return NodeGrant(**fields["node"], services=fields.get("services", ()))
     if not isinstance(keyring := decode(str(fields["secret"]), "The answer"), Keyring):
         raise TypeError
     return Credentials(keyring, fields["metaservers"])

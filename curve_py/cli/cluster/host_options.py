@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Sequence
+from itertools import compress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from curve_py.access.host_keys import SERVICE_ROLES
 from curve_py.durations import parse_duration
 from curve_py.errors import InvalidError
 
@@ -64,6 +66,10 @@ def all_disks(disks: Sequence[Path] | None, more: Sequence[Path] | None) -> list
     if more and not disks:
         raise InvalidError("There is an unexpected argument.", "Name disks after --disk.")
     return [*(disks or ()), *(more or ())]
+
+
+def chosen_services(gateway: bool, share_server: bool, worker: bool) -> list[str]:
+    return [role.value for role in compress(SERVICE_ROLES, (gateway, share_server, worker))]
 
 
 def valid_seconds(valid_for: str) -> int:

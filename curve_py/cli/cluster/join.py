@@ -1,4 +1,4 @@
-"""curve join [TOKEN]: this host, or further disks of it, become part of a cluster."""
+"""curve join [TOKEN]: this host, or further disks or services of it, become part of a cluster."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from curve_py.user_files import decode_text, expand_home
 def run(
     token: Annotated[
         str | None,
-        typer.Argument(help="The join token, or - for standard input. A member needs none."),
+        typer.Argument(help="The join token, or - for standard input. A server needs none."),
     ] = None,
     more_disks: shared.MoreDisks = None,
     token_file: Annotated[
@@ -45,6 +45,21 @@ def run(
             metavar="ID", help="Run a metaserver in place of this lost one.", show_default=False
         ),
     ] = "",
+    gateway: Annotated[bool, typer.Option("--gateway", help="Run an NVMe/TCP gateway.")] = False,
+    share_server: Annotated[
+        bool, typer.Option("--share-server", help="Run a share server, for NFS.")
+    ] = False,
+    worker: Annotated[
+        bool, typer.Option("--worker", help="Run a worker, for backups, imports and mirrors.")
+    ] = False,
+    nvme_listen: Annotated[
+        str,
+        typer.Option(
+            metavar="IP[:PORT]",
+            help="Where the gateway listens. Default: this host's address, port 4420.",
+            show_default=False,
+        ),
+    ] = "",
     no_pool: Annotated[
         bool, typer.Option("--no-pool", help="Do not create the first pool.")
     ] = False,
@@ -52,7 +67,10 @@ def run(
     root: shared.RootOption = None,
     json: JsonOption = False,
 ) -> None:
-    """Add this host to a cluster, or add disks to this host."""
+    """Add this host to a cluster, or add disks or services to this host.
+
+    A gateway, a share server and a worker each get a key of their own.
+    """
     from curve_py.host.setup import Options, Setup  # too slow for a --help
     from curve_py.service.joining import MESSAGE_BYTES_MAX, JoinToken
 
@@ -77,6 +95,8 @@ def run(
         zone,
         start=not no_start,
         stores_per_disk=stores_per_disk,
+        services=shared.chosen_services(gateway, share_server, worker),
+        nvme_listen=nvme_listen,
     )
     outcome = Setup(Layout(root), options, output.note).join(
         parsed, metaserver=metaserver, replaces=replace_metaserver, pool=not no_pool

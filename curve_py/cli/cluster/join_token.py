@@ -26,13 +26,25 @@ def run(
         bool,
         typer.Option("--node", help="Admit only hosts without servers, each with its own key."),
     ] = False,
+    gateway: Annotated[
+        bool, typer.Option("--gateway", help="Like --node, and they may run a gateway.")
+    ] = False,
+    share_server: Annotated[
+        bool, typer.Option("--share-server", help="Like --node, and they may run a share server.")
+    ] = False,
+    worker: Annotated[
+        bool, typer.Option("--worker", help="Like --node, and they may run a worker.")
+    ] = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """Print a token with which other hosts can join the cluster."""
-    from curve_py.service.joining import JoinToken  # too slow for a --help
+    from curve_py.host.network import services_unsupported  # too slow for a --help
+    from curve_py.service.joining import JoinToken
 
     seconds = shared.valid_seconds(valid_for)
+    services = shared.chosen_services(gateway, share_server, worker)
+    node = node or bool(services)
     known, credential = resolve(dir, None, None)
     with Cluster(known, credential) as cluster:
         members = [each.grpc_address for each in cluster.status().metaservers if each.grpc_address]
@@ -40,15 +52,23 @@ def run(
         if node and not credential.held().trusted:
             calls.run(cluster.client, prepare_for_keys())
         if isinstance(held := credential.held(), Keyring) and not held.trusted:  # there is no TLS
-            token = JoinToken.issue(held.secret, addresses, int(time.time()) + seconds, node)
+            token = JoinToken.issue(
+                held.secret, addresses, int(time.time()) + seconds, node, services
+            )
         else:
-            request = IssueJoinTokenRequest(valid_seconds=seconds, node_only=node)
+            request = IssueJoinTokenRequest(
+                valid_seconds=seconds, node_only=node, services=services
+            )
             issued = cluster.client.call("IssueJoinToken", request)
             token = JoinToken(addresses, issued.token_id, issued.key)
+    if not token.admits(services):
+        raise services_unsupported()
     output = Output(json)
     output.result(shared.token_fields(token), token.text)
-    gain = "the key of a new node" if node else "full access to the cluster"
+    keys = " or ".join(["the key of a new node", *services])
+    gain = keys if node else "full access to the cluster"
+    options = "".join(f" --{role}" for role in services) if node else " --disk PATH..."
     output.note(
         f"For {format_duration(seconds)}, anyone with this token can get {gain}. "
-        f"On the new host, run: curve join TOKEN{'' if node else ' --disk PATH...'}"
+        f"On the new host, run: curve join TOKEN{options}"
     )

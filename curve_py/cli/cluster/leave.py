@@ -20,6 +20,15 @@ def run(
         bool,
         typer.Option("--local", help="Only end the services. Tell no cluster, and keep all data."),
     ] = False,
+    gateway: Annotated[
+        bool, typer.Option("--gateway", help="Remove only this host's gateway.")
+    ] = False,
+    share_server: Annotated[
+        bool, typer.Option("--share-server", help="Remove only this host's share server.")
+    ] = False,
+    worker: Annotated[
+        bool, typer.Option("--worker", help="Remove only this host's worker.")
+    ] = False,
     no_start: shared.NoStartOption = False,
     root: shared.RootOption = None,
     json: JsonOption = False,
@@ -28,10 +37,17 @@ def run(
 
     Its disks are blank afterwards, and its services, settings and credentials are gone.
     """
-    from curve_py.host.leaving import leave  # too slow for a --help
+    from curve_py.host.host import open_host  # too slow for a --help
+    from curve_py.host.leaving import leave, remove_services
     from curve_py.host.retiring import Consent
 
     output, consent = Output(json), Consent(lost, accept_risk)
+    if services := shared.chosen_services(gateway, share_server, worker):
+        with open_host(Layout(root), output.note, start=not no_start) as host:
+            left = remove_services(host, services, accept_risk=accept_risk, local=local)
+        sentence = f"{left.name} stays in the cluster, without a {' or '.join(services)}."
+        output.result(asdict(left), sentence, *left.advice)
+        return
     left = leave(Layout(root), consent, output.note, start=not no_start, local=local)
     sentence = f"{left.name} has left the cluster." if left.name else "This host is in no cluster."
     output.result(asdict(left), sentence, *left.advice)

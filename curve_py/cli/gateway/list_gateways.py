@@ -33,7 +33,7 @@ def run(
             (g.name, g.address, g.state, g.export_count, g.active_count, g.version or "-")
             for g in listed.gateways
         ],
-        empty="There are no gateways; start curve-gateway.",
+        empty="There are no gateways; run `curve join --gateway` on a host.",
     )
     if json:
         return

@@ -20,7 +20,7 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Remove another host's chunkservers, metaserver, attachments and key from the cluster.
+    """Remove another host's servers, services, attachments and keys from the cluster.
 
     On a host that still works, `curve leave` does this and also cleans the host.
     """

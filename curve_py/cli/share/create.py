@@ -113,7 +113,7 @@ def _find_servers(
     """
     listed = shares.list()
     remedy = (
-        "Run curve-share-server beside the node agent of a host; on Kubernetes, check the chart "
+        "Run `curve join --share-server` on a host; on Kubernetes, check the chart "
         "value shares.enabled. See docs/guides/shares.md."
     )
     if not directory.load().elsewhere:

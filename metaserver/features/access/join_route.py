@@ -1,8 +1,9 @@
 """POST /join on the HTTP port, which gives a credential to a host with a join token.
 
 A host with servers gets the keyring, and another host has its node key registered. The leader
-records an event for both. Invariant: a token for nodes never yields a secret.
-curve_py/service/joining.py defines the exchange. Thread: the asyncio loop.
+records an event for both. Invariant: a token for nodes never yields a secret, nor the key of a
+service that it does not name. curve_py/service/joining.py defines the exchange.
+Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -68,26 +69,35 @@ class JoinRoute:
         return Response(answer, media_type="application/jwt")
 
     async def _grant(self, asked: VerifiedRequest, address: str) -> Credentials | NodeGrant:
-        from curve_py.service.joining import Credentials, NodeGrant
+        from curve_py.service.joining import Credentials, NodeGrant, token_remedy
 
         keyring = self._credential.keyring()
         acting_for.set(f"{address} (join token {asked.token.token_id})")
+        services = asked.node.service_keys if asked.node else {}
+        if services and not (keyring.trusted and asked.token.admits(services)):
+            message = f"This join token does not admit a host with: {', '.join(services)}."
+            raise ForbiddenError(message, token_remedy(services))
         if asked.node and keyring.trusted:
             request = AdmitNodeRequest(
                 node_id=asked.node.name,
                 public_key=asked.node.public_key,
                 check_only=asked.node.check_only,
                 node_only=asked.token.is_node_only,
+                service_keys=services,
             )
             admitted = await self._admit(request)
             cluster_id = uuid_text(admitted.cluster_id)
             return NodeGrant(
-                cluster_id, admitted.key_name, keyring.trusted, list(self._metaservers)
+                cluster_id,
+                admitted.key_name,
+                keyring.trusted,
+                list(self._metaservers),
+                list(admitted.services),
             )
         if asked.token.is_node_only:
             raise ForbiddenError(
                 "This join token admits only hosts without disks and without a metaserver.",
-                "`curve join-token` without --node prints one for any host.",
+                "`curve join-token` without options prints one for any host.",
             )
         await self._admit(AdmitNodeRequest(gets_secret=True))
         # No server would keep a node's keyring current. Its agent trades a bare secret for a key.

@@ -1,16 +1,17 @@
 """The RPCs that issue join tokens and admit hosts.
 
 Invariant: a join token for nodes yields only the key of a new node, which reaches no volume until
-one is published to it.
+one is published to it, and the keys of new services with that node's name.
 """
 
 from __future__ import annotations
 
+import hashlib
 from dataclasses import dataclass
 from typing import Any
-from urllib.parse import quote
 
 from curve_py import clock
+from curve_py.access.host_keys import host_key_name, host_key_subject
 from curve_py.access.key import Role
 from curve_py.durations import format_duration
 from curve_py.errors import ExistsError, ForbiddenError, InvalidError, UnavailableError
@@ -43,9 +44,13 @@ class JoinCalls(Calls):
         await self._replicator.read_barrier()
         expiry = int(clock.now()) + request.valid_seconds
         token = joining.JoinToken.issue(
-            self._credential.keyring().secret, (), expiry, request.node_only
+            self._credential.keyring().secret, (), expiry, request.node_only, request.services
         )
-        admitted = "nodes" if request.node_only else "any host"
+        admitted = (
+            ", ".join(["nodes", *sorted(set(request.services))])
+            if token.is_node_only
+            else "any host"
+        )
         detail = f"for {admitted}, valid for {format_duration(request.valid_seconds)}"
         await record_change(self._replicator, Text("join.token", token.token_id, detail))
         return pb.IssuedJoinToken(token_id=token.token_id, key=token.key)
@@ -56,31 +61,67 @@ class JoinCalls(Calls):
             await self._replicator.read_barrier()
             await record_change(self._replicator, Text("join.admit", "", "with the secret"))
             return pb.AdmittedNode()
-        name = f"{Role.NODE}:{quote(request.node_id)}".replace("~", "%7E")
-        if not request.node_id or len(name) > NAME_CHARACTERS_MAX:
+        wanted = {**request.service_keys, Role.NODE.value: request.public_key}
+        names = {role: host_key_name(role, request.node_id) for role in wanted}
+        if not request.node_id or max(map(len, names.values())) > NAME_CHARACTERS_MAX:
             raise InvalidError("The host's name is empty, or too long for a key.", _RENAME)
         state = await self._replicator.read_barrier()
         if state.cluster is None:
             raise UnavailableError("The cluster is still being formed.")
-        admitted = pb.AdmittedNode(cluster_id=state.cluster.cluster_id, key_name=name)
-        if name in state.keys and request.public_key in state.keys[name].public_keys:
-            return admitted  # the host repeats its command
-        _check_name_is_free(state, name, request.node_id)
-        if request.node_only and _is_in_use(state, request.node_id):
-            raise ExistsError(
-                f"A node that uses volumes or shares already has the name {request.node_id!r}.",
-                f"{_RENAME} If it replaces that node, use a token without --node.",
-            )
-        if not request.check_only:
+        admitted = pb.AdmittedNode(
+            cluster_id=state.cluster.cluster_id,
+            key_name=names[Role.NODE],
+            services=request.service_keys,
+        )
+        # The node's key comes first, and so reserves the name. A host may repeat its command.
+        new = [
+            role
+            for role in (Role.NODE, *request.service_keys)
+            if not ((key := state.keys.get(names[role])) and wanted[role] in key.public_keys)
+        ]
+        for role in new:
+            if role == Role.NODE:
+                _check_node(state, names[role], request)
+            else:
+                _check_service(state, role, request)
+        for role in () if request.check_only else new:
             creation = CreateKeyRequest(
                 header=request.header,
-                name=name,
-                role=Role.NODE,
-                subject=request.node_id,
-                public_key=request.public_key,
+                name=names[role],
+                role=role,
+                subject=host_key_subject(role, request.node_id),
+                public_key=wanted[role],
             )
+            digest = hashlib.sha256(request.header.request_id + role.encode()).digest()
+            creation.header.request_id = digest[:16]  # each command needs its own
             await self._keys.CreateKey(creation, context)
         return admitted
+
+
+def _check_node(state: MetaState, key_name: str, request: pb.AdmitNodeRequest) -> None:
+    _check_name_is_free(state, key_name, request.node_id)
+    if request.node_only and _is_in_use(state, request.node_id):
+        raise ExistsError(
+            f"A node that uses volumes or shares already has the name {request.node_id!r}.",
+            f"{_RENAME} If it replaces that node, use a token without --node.",
+        )
+
+
+def _check_service(state: MetaState, role: str, request: pb.AdmitNodeRequest) -> None:
+    host = request.node_id
+    if (name := host_key_name(role, host)) in state.keys:
+        raise ExistsError(
+            f"The key '{name}' exists already, or was revoked.",
+            f"To replace it, run this on a host with servers: curve key revoke {name} --forget",
+        )
+    has_work = (role == Role.GATEWAY and state.export_count(host)) or (
+        role == Role.SHARE_SERVER and state.shares_served_by(host)
+    )
+    if request.node_only and has_work:
+        raise ExistsError(
+            f"A {role} that serves volumes already has the name {host!r}.",
+            f"{_RENAME} If it replaces that {role}, use `curve join-token` without options.",
+        )
 
 
 def _check_name_is_free(state: MetaState, key_name: str, node_id: str) -> None:

@@ -85,7 +85,7 @@ class ShareHeartbeats(ServerHeartbeats[ServerHeartbeat]):
             if self.available_servers():
                 return "It is being assigned to a share server."
             return (
-                "No share server is running. Start curve-share-server on a node with an agent; on "
+                "No share server is running. Run `curve join --share-server` on a host; on "
                 "Kubernetes, check `shares.enabled` and the share server Pods."
             )
         if self.is_server_silent(share.server):

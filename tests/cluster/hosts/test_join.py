@@ -23,7 +23,10 @@ from curve_py.discovery.host_layout import Layout
 from curve_py.errors import CurveError, UnauthenticatedError
 from curve_py.host import memory_check
 from curve_py.host.disks import plan_disks
+from curve_py.host.host import open_host
+from curve_py.host.leaving import remove_services
 from curve_py.host.partitions import find_partitions, write_table
+from curve_py.host.retiring import Consent, remove_host
 from curve_py.host.setup import Options, Setup
 from curve_py.linux.programs import run_program
 from curve_py.linux.signatures import foreign_content, holds_store
@@ -179,9 +182,11 @@ def test_bad_tokens_are_refused(refused, first, second):
     refused("needs a token", token=None)
 
 
-def join(machine, token, name=""):
+def join(machine, token, name="", **options):
     parsed = token and JoinToken.parse(token)
-    return setup_of(machine, name=name).join(parsed, metaserver=None, replaces="", pool=True)
+    return setup_of(machine, name=name, **options).join(
+        parsed, metaserver=None, replaces="", pool=True
+    )
 
 
 def test_a_host_without_servers_gets_only_a_key_of_its_own(first, refused, tmp_path):
@@ -204,6 +209,66 @@ def test_a_host_without_servers_gets_only_a_key_of_its_own(first, refused, tmp_p
     refused("uses volumes", token=token, name="busy")
     with pytest.raises(CurveError, match="exists already, without --data-tls"):
         setup_of(first).init(data_tls=True)
+
+
+@pytest.fixture
+def admin(first):
+    with Cluster([f"{first.address}:7101"], Credential(first.held())) as cluster:
+        yield cluster
+
+
+def key_of(machine, service):
+    settings = tomllib.loads(machine.layout.settings_file(service).read_text())
+    return Credential.load(settings["secret_file"]).held()
+
+
+def test_a_card_gets_a_gateway_with_its_own_key_and_no_secret(first, second, refused, admin):
+    token, gateway = first.curve("join-token", "--gateway")["token"], {"services": ["gateway"]}
+    refused("join-token --gateway --worker", token=token, services=["gateway", "worker"])
+    refused("join-token --gateway", token=None, **gateway)
+    refused("cannot be called", token=token, name="my card", **gateway)
+    refused("Give --gateway", nvme_listen=second.address)
+    refused("above 1023", nvme_listen=f"{second.address}:0", **gateway)
+    with socket.create_server((second.address, 4420)):
+        refused("Port 4420", **gateway)
+
+    second.start("gateway", join(second, token, "card", **gateway).commands["gateway"])
+    key = key_of(second, "gateway")
+    eventually(lambda: [g.state for g in admin.gateways().list().gateways] == ["up"])
+    for each in (token, None):
+        join(second, each, nvme_listen=f"tcp:{second.address}", **gateway)
+    assert key_of(second, "gateway") == key
+    with pytest.raises(CurveError, match="join-token --worker"):
+        join(second, None, services=["worker"])
+    join(second, first.token, services=["worker"])
+    roles = {k.name: k.role for k in admin.keys().list() if k.name.endswith(":card")}
+    assert roles == {f"{role}:card": role for role in ("node", "gateway", "worker")}
+    files = [path for path in second.layout.root.rglob("*") if path.is_file()]
+    assert not any(first.held().secret.hex() in path.read_text() for path in files)
+
+    admin.keys().revoke(key.name)
+    with pytest.raises(CurveError, match="was revoked"):
+        join(second, token, **gateway)
+    admin.keys().revoke(key.name, forget=True)
+    join(second, token, **gateway)
+    assert key_of(second, "gateway").private_key != key.private_key
+    assert set(remove_host(admin, "card", Consent(), print).keys) == roles.keys()
+    assert not admin.gateways().list().gateways
+
+
+def test_a_worker_with_the_secret_gets_a_key_and_keeps_its_settings(first, admin):
+    file = first.layout.settings_file("worker")
+    file.write_text(f'secret_file = "{first.layout.secret_file}"\nbackups_max = 7  # ours\n')
+    assert "worker" in join(first, None, services=["worker"]).commands
+    assert key_of(first, "worker").name == "worker:one"
+    assert "worker:one" in [key.name for key in admin.keys().list()]
+    assert "backups_max = 7  # ours" in file.read_text()
+    for _ in range(2):
+        with open_host(first.layout, print, start=False) as host:
+            remove_services(host, ["worker"], accept_risk=False, local=False)
+    assert first.layout.services() == ["agent", "chunkserver-1", "metaserver"]
+    assert not first.layout.key_file("worker").exists()
+    assert "worker:one" not in [key.name for key in admin.keys().list()]
 
 
 @pytest.mark.long

@@ -1,17 +1,22 @@
-"""The commands of docs/guides/maintenance.md and recovery.md, on hosts with a real systemd.
+"""The commands of the guides, on hosts with a real systemd.
 
-A client on the first host verifies its I/O throughout, and each command is killed a few times
-before it may finish.
+For maintenance.md and recovery.md, a client on the first host verifies its I/O throughout, and each
+command is killed a few times before it may finish. The commands that set up gateways, share servers
+and workers are read from their guides.
 """
 
 from __future__ import annotations
 
 import json
 import os
+import re
 import tarfile
 
 import pytest
 from cluster.hosts.systemd_hosts import VERIFIED_IO
+from harness.clients.nvme_host import HOST_NQN
+from harness.nodes.shares import OLD_GANESHA
+from harness.paths import ROOT
 from harness.wait import eventually
 
 from curve_py.linux.programs import run_program
@@ -186,3 +191,116 @@ def test_a_cluster_changes_its_shape_under_verified_io(hosts):
 
     move_all_hosts(one, two, four)
     assert two.run(f"{VERIFIED_IO} digest") == digest
+
+
+def steps(guide, heading):
+    """All command lines below a heading, up to the next one."""
+    text = (ROOT / "docs/guides" / guide).read_text().replace("HOST_NQN", HOST_NQN)
+    section = text.partition(f"# {heading}\n")[2].partition("\n#")[0]
+    return re.findall(r"(?m)^ {4,}(\S.*?)(?: +#.*)?$", section)
+
+
+def over_nvme(host, printed, statement):
+    """Uses the first path that works, of the `nvme connect` commands that Curve has printed."""
+    paths = re.findall(r"nvme connect .*-a (\S+) -s (\d+) -n (\S+)", printed)
+    (host.root / "tmp/nvme_host.py").write_text(
+        (ROOT / "tests/harness/clients/nvme_host.py").read_text()
+    )
+    tries = (
+        f"""python -c 'import nvme_host; disk = nvme_host.Host("{ip}:{port}", "{nqn}"); """
+        f"{statement}'"
+        for ip, port, nqn in paths
+    )
+    host.run(f"cd /tmp; {' || '.join(tries) or 'false'}")
+
+
+WRITE, VERIFY = 'disk.write(0, b"x" * 4096)', 'assert disk.read(0, 4096) == b"x" * 4096'
+
+
+def set_up_gateways(one, two, card):
+    join, *export = steps("nvme.md", "Gateways")
+    one.run(join)
+    interrupted(two, join.removeprefix("curve "))
+    printed = one.run(" && ".join(export))
+    over_nvme(card, printed, WRITE)
+    one.run("curve leave --gateway")
+    assert "only working path" in two.run("curve leave --gateway", code=1)
+    assert "curve leave --gateway" in two.run("curve leave", code=1)
+    over_nvme(card, printed, VERIFY)
+
+    issue, join, *export = steps("nvme.md", "Curve runs on the card")
+    interrupted(card, join.removeprefix("curve ").replace("TOKEN", one.run(issue).strip()))
+    printed = one.run(" && ".join(export))
+    over_nvme(card, printed, WRITE)
+    one.run("curve security rotate-secret")
+    card.run("systemctl stop 'curve-*' && systemctl restart multi-user.target")  # as at a boot
+    eventually(lambda: over_nvme(card, printed, VERIFY) is None, retry_on=AssertionError)
+    assert "--accept-risk" in card.run("curve leave --gateway", code=1)
+    assert "only working path" in one.run("curve host remove card1", code=1)
+
+
+def set_up_shares_and_workers(one, two, node):
+    join, create = steps("shares.md", "On several hosts")
+    for host in (two, node):
+        run_program("cp", "-a", OLD_GANESHA.resolve().parent, host.root / "var/lib/ganesha")
+        host.run("ln -s /var/lib/ganesha/ganesha.nfsd /usr/local/sbin/")
+        host.run("ln -sf /proc/self/mounts /etc/mtab")
+    two.run(join)
+    one.run(create.replace("100GiB", "300MiB"))
+    assert "No other share server" in two.run("curve leave --share-server", code=1)
+
+    issue, join = steps("several-hosts.md", "Gateways, share servers and workers")
+    node.run(join.replace("TOKEN", one.run(issue).strip()))
+    two.run("curve leave --share-server")
+    eventually(
+        lambda: one.curve("share show data")["share"],
+        holds=lambda share: (share["server"], share["state"]) == ("host3", "serving"),
+        pause_seconds=1,
+    )
+    one.run("curve share delete data")
+
+    key = one.run("curve key create ci --role provisioner --output /tmp/ci >&2 && cat /tmp/ci")
+
+    def back_up(host, name):
+        """Only the worker of this host can reach the directory."""
+        (host.root / "tmp/ci").write_text(key)
+        host.run("chmod 600 /tmp/ci && install -d -o curve /var/lib/backups")
+        one.run(f"curve snapshot create disk@{name}")
+        as_ci = "--metaservers 10.0.0.1:7101 --secret /tmp/ci"
+        host.run(f"curve backup create disk@{name} --to /var/lib/backups {as_ci}")
+        host.run(f"curve backup verify disk@{name} --from /var/lib/backups {as_ci}")
+
+    back_up(node, "first")
+    said = node.run("curve leave --worker")
+    one.run(said.partition("run: ")[2])
+    [join] = steps("backups.md", "Workers")
+    two.run(join)
+    back_up(two, "second")
+
+
+def test_the_guides_set_up_gateways_share_servers_and_workers(hosts, request):
+    one, two, node, card = hosts
+    for host in (two, node):
+        host.run("mknod /dev/fuse c 10 229 && mknod /dev/loop-control c 10 237")
+        host.run("mount --make-rshared /")  # as systemd does outside containers
+        stop = "systemctl stop curve-share-server curve-agent"
+        request.addfinalizer(lambda host=host, stop=stop: host.spawn(stop).communicate())
+    token = one.curve(f"init --disk-class ssd --disk {one.disks[0]}")["token"]
+    two.curve(f"join {token} --no-metaserver --disk-class ssd --disk {two.disks[0]}")
+    one.curve("pool create --replicas 1 --copysets 2")
+
+    set_up_gateways(one, two, card)
+    set_up_shares_and_workers(one, two, node)
+
+    assert [key["name"] for key in one.curve("key list")["keys"]] == [
+        *("ci", "gateway:card1", "gateway:host2", "node:card1", "node:host3"),
+        *("share-server:host3", "worker:host2"),
+    ]
+    for host in (node, card):
+        assert "may not" in host.run("curve key list", code=1)
+    node.run("ip addr del 10.0.0.3/24 dev eth0 && ip addr add 10.0.0.13/24 dev eth0")
+    node.run("curve host move 10.0.0.13")
+    eventually(lambda: "10.0.0.13" in one.run("curve share list"), pause_seconds=1)
+    node.run("curve leave --share-server --accept-risk && curve leave")
+    assert node.run("ls -d /etc/curve /var/lib/curve*; pgrep curve-; :") == ""
+    assert one.curve("host remove host3")["keys"] == ["node:host3", "share-server:host3"]

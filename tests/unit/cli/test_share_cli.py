@@ -19,7 +19,7 @@ async def test_without_a_share_server(shell, monkeypatch):
     monkeypatch.setattr(create, "_HEARTBEAT_SECONDS", 0)
     said = await shell.run("share create data 1GiB", 1)
     assert "No share server is up, so no share was created." in said
-    assert "Run curve-share-server" in said
+    assert "curve join --share-server" in said
     assert await shell.run("share list") == (
         "There are no shares; create one with `curve share create NAME SIZE`.\n"
         "No share server runs.\n"

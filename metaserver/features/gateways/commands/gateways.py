@@ -26,7 +26,7 @@ GATEWAYS_MAX = 64
 EXPORTS_MAX = 256  # of one gateway, active and standby together
 PATHS_MAX = 4
 PATHS_WANTED = 2  # of an export whose gateways were not named
-START_ONE = "Start curve-gateway, or enable the gateways in the Helm chart."
+START_ONE = "Run `curve join --gateway` on a host, or enable the gateways in the Helm chart."
 
 
 @since(LOG_0_2)

@@ -12,7 +12,7 @@ from pyrage.x25519 import Identity
 from curve_py.access.keyring import Keyring
 from curve_py.errors import UnauthenticatedError
 from curve_py.proto.join_pb2 import AdmitNodeRequest
-from curve_py.service.joining import JoinRequest, JoinToken, verify_request
+from curve_py.service.joining import JoinRequest, JoinToken, NodeClaim, verify_request
 
 KEYRING = Keyring((b"n" * 32, b"o" * 32))
 TOKEN = JoinToken.issue(b"o" * 32, ["127.0.0.1:1"], 2**33, node_only=True)
@@ -31,7 +31,29 @@ def test_a_token_keeps_its_kind_and_ends_with_its_secret():
         verify_request(KEYRING, JoinRequest(widened).body)
 
 
-@given(VALUES | st.fixed_dictionaries(dict.fromkeys(["name", "public_key", "check_only"], VALUES)))
+def test_a_token_for_services_is_one_for_nodes_and_names_them():
+    token = JoinToken.issue(b"o" * 32, ["127.0.0.1:1"], 2**33, services=["share-server"])
+    assert JoinToken.parse(token.text) == token
+    assert token.token_id.endswith(".node")  # all that older metaservers look at
+    assert token.admits(["share-server"])
+    assert not token.admits(["share-server", "worker"])
+    assert not TOKEN.admits(["gateway"])
+
+
+@pytest.mark.parametrize("role", ["admin", "node", ""])
+def test_a_claim_names_only_services(role):
+    claim = NodeClaim("card", bytes(32), False, {role: bytes(32)})
+    with pytest.raises(UnauthenticatedError):
+        verify_request(KEYRING, JoinRequest(TOKEN, claim).body)
+
+
+@given(
+    VALUES
+    | st.fixed_dictionaries(
+        dict.fromkeys(["name", "public_key", "check_only"], VALUES),
+        optional={"service_keys": VALUES},
+    )
+)
 def test_any_claim_is_refused_or_can_be_sent_to_the_leader(node):
     claims = {"aud": "metaserver", "recipient": str(Identity.generate().to_public()), "node": node}
     body = jwt.encode(claims, TOKEN.key, "HS256", {"kid": TOKEN.token_id}).encode()

@@ -1,0 +1,71 @@
+"""Takes the gateway, the share server or the worker of a host out of the cluster.
+
+It needs no access to that host, and every step can be repeated. Blocks (network).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection
+
+from curve_py.access.host_keys import SERVICE_ROLES, host_key_name
+from curve_py.access.key import Role
+from curve_py.client import Cluster
+from curve_py.errors import ConflictError, NotFoundError
+
+_DOWN_SECONDS = 30.0
+
+
+def services_of(cluster: Cluster, host: str) -> list[str]:
+    """Those that have a key from `curve join`, even a revoked one."""
+    names = {key.name for key in cluster.keys().list()}
+    return [role for role in SERVICE_ROLES if host_key_name(role, host) in names]
+
+
+def check_replaceable(cluster: Cluster, host: str, roles: Collection[str]) -> None:
+    """Raises ConflictError if I/O that these services carry now would stop without them."""
+    for export in cluster.gateways().list().exports if Role.GATEWAY in roles else ():
+        own = [path for path in export.paths if path.gateway == host and path.state != "down"]
+        others = [p for p in export.paths if p.gateway != host and p.state in ("active", "standby")]
+        reached = {nqn for path in others for nqn in path.connected_hosts}
+        if own and not (others and reached.issuperset(own[0].connected_hosts)):
+            raise ConflictError(
+                f"The gateway {host} is the only working path to '{export.name}'.",
+                f"Connect the hosts to another one (`curve gateway show {export.name}`), end the "
+                "export, or give --accept-risk.",
+            )
+    if Role.SHARE_SERVER in roles:
+        listed = cluster.shares().list()
+        is_down = any(each.node_id == host and each.state == "down" for each in listed.servers)
+        has_heir = any(each.node_id != host for each in listed.servers_up)
+        for share in () if is_down else listed.shares:
+            if share.server == host and not has_heir:
+                raise ConflictError(
+                    f"No other share server can take over '{share.name}' from {host}.",
+                    "Run `curve join --share-server` on another host, or give --accept-risk.",
+                )
+
+
+def retire_services(cluster: Cluster, host: str, roles: Collection[str]) -> list[str]:
+    """Returns the keys that it has deleted. Raises CurveError."""
+    keys = []
+    for role in (each for each in services_of(cluster, host) if each in roles):
+        keys.append(key := host_key_name(role, host))
+        if role == Role.GATEWAY:
+            cluster.keys().revoke(key)  # it cannot register again, and a repetition still finds it
+            _forget_gateway(cluster, host)
+        cluster.keys().revoke(key, forget=True)
+    return keys
+
+
+def _forget_gateway(cluster: Cluster, name: str) -> None:
+    deadline = time.monotonic() + _DOWN_SECONDS
+    while True:
+        try:
+            return cluster.gateways().remove(name)
+        except NotFoundError:
+            return None
+        except ConflictError:  # the leader has not missed its heartbeats yet
+            if time.monotonic() > deadline:
+                raise
+        time.sleep(0.5)
