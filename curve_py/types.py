@@ -34,6 +34,7 @@ ENCRYPTED_LABEL = ("encryption", "luks2")  # of a volume with LUKS, and of each 
 PROTOCOL_VERSION = 1
 EXPORT_HOLDER = "NBD export"  # how the holder of an export's attachment begins
 NVME_EXPORT_HOLDER = "NVMe export"  # likewise
+VHOST_USER_EXPORT_HOLDER = "vhost-user export"  # likewise
 ENV_PREFIX = "CURVE_"  # of settings in the environment
 EVENTS_PAGE_MAX = 1000
 CONDITION_VOLUMES_MAX = 500  # in one request for health and used space

@@ -235,6 +235,7 @@ install_programs_for() {
   [[ $* != *unit* ]] || install_seaweedfs
   [[ $* != *cluster* ]] || install_chromium
   [[ $* != *@(unit|cluster)* ]] || tools/install-deps systemd groff-base
+  if [[ $* == *cluster* ]] && grep -qx ID=debian /etc/os-release; then tools/fetch-qemu; fi
   [[ $* != *@(deploy|nodes)* ]] || install_helm
   [[ $* != *nodes* ]] || PYTHONPATH=tests "$bin/python" -P -m harness.kubernetes.small.control_plane
   [[ $* != *@(csi|deploy)* ]] || install_promtool
@@ -274,7 +275,7 @@ stage_long() {
 stage_vm() {
   local guest status=0
   for guest in "" --agent --agent-nbd --agent-limits --ext4-growth --share --nvme --luks \
-    --machines; do
+    --vhost-user --machines; do
     if tools/vm-test ${guest:+"$guest"}; then count 1 0 0; else count 0 1 0 && status=1; fi
   done
   if grep -qx VERSION_CODENAME=bookworm /etc/os-release; then

@@ -404,6 +404,7 @@ _GROUPS = {
             "mirror": "bench.mirror",
             "qos": "bench.qos",
             "tls": "bench.tls",
+            "vhost-user": "bench.vhost_user",
         },
         local=True,
     ),

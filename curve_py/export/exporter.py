@@ -38,6 +38,7 @@ from curve_py.errors import (
 )
 from curve_py.export.servers import NbdServer, NvmeServer, Server
 from curve_py.host_errors import explain
+from curve_py.local.export_socket import remove_dead_socket
 from curve_py.local.exports import NVME_PREFIX, START_SECONDS, Export, Exports, short_path
 from curve_py.local.processes import Processes
 from curve_py.nvme import NvmeAccess, NvmeHost
@@ -60,9 +61,15 @@ class Exporter:
 
     _server: Server  # from the start of `serve`
 
-    def __init__(self, directory: ClusterDirectory, address: str, metrics: str) -> None:
+    def __init__(
+        self,
+        directory: ClusterDirectory,
+        address: str,
+        metrics: str,
+        cluster: Cluster | None = None,
+    ) -> None:
         self._directory = directory
-        self._cluster = Cluster.connect(directory.path)
+        self._cluster = cluster or Cluster.connect(directory.path)
         self._wanted, self._metrics = address, metrics
         self._volumes: dict[str, Volume] = {}
         self._full_pools: dict[str, FullPoolWatch] = {}  # for each of the volumes
@@ -76,14 +83,10 @@ class Exporter:
 
     async def serve(self, stop: asyncio.Event) -> None:
         """Until `stop` is set; then closes exports and detaches. Raises CurveError."""
-        node = self._cluster.node()
         path = self._wanted.removeprefix("unix:") if self._wanted.startswith("unix:") else ""
         if path:
-            await asyncio.to_thread(_remove_dead_socket, path)
-        if self._wanted.startswith(NVME_PREFIX):
-            self._server = NvmeServer(node, self._wanted.removeprefix(NVME_PREFIX))
-        else:
-            self._server = NbdServer(node, self._wanted)
+            await asyncio.to_thread(remove_dead_socket, path)
+        self._server = self._listen()
         registry = CollectorRegistry()
         registry.register(_Collector(self))
         http = HttpPort(registry, lambda: Health(True, "serving"))
@@ -101,10 +104,7 @@ class Exporter:
                 )
                 os.chmod(temporary, 0o600)
                 os.replace(temporary, control)
-            _log.info(
-                "serving",
-                extra={self._server.protocol: self._server.address, "http": self._http_address},
-            )
+            self._announce()
             asyncio.get_running_loop().call_later(START_SECONDS, self._end_if_unused)
             waits = {asyncio.ensure_future(event.wait()) for event in (stop, self._unused)}
             watching = asyncio.create_task(self._watch_pools())
@@ -115,12 +115,32 @@ class Exporter:
         finally:
             control.unlink(missing_ok=True)
             await http.close()  # it asks the node
-            await _end(asyncio.to_thread(self._server.close), list(self._volumes.values()))
+            await self._close_server()
             await asyncio.to_thread(self._cluster.close)
             if path:
                 await asyncio.to_thread(Path(path).unlink, missing_ok=True)
             if self._unused.is_set():
                 Processes(self._directory).forget(exports.name_of(self._wanted))
+
+    def _listen(self) -> Server:
+        if self._wanted.startswith(NVME_PREFIX):
+            return NvmeServer(self._cluster.node(), self._wanted.removeprefix(NVME_PREFIX))
+        return NbdServer(self._cluster.node(), self._wanted)
+
+    def _announce(self) -> None:
+        addresses = {self._server.protocol: self._server.address, "http": self._http_address}
+        _log.info("serving", extra=addresses)
+
+    async def _close_server(self) -> None:
+        await _end(asyncio.to_thread(self._server.close), list(self._volumes.values()))
+
+    def _keep(self, volume: Volume, options: str, errors: int) -> None:
+        self._volumes[volume.name] = volume
+        self._options[volume.name] = options
+        self._full_pools[volume.name] = FullPoolWatch(errors)
+
+    def _list(self) -> dict[str, Any]:
+        return {"exports": [self._fields(name) for name in self._volumes]}
 
     async def _watch_pools(self) -> None:
         """A client gets only ENOSPC, so the log names a full pool."""
@@ -172,7 +192,7 @@ class Exporter:
                 case "remove":
                     return await self._remove(request["volume"])
                 case "list":
-                    return {"exports": [self._fields(name) for name in self._volumes]}
+                    return self._list()
             raise InvalidError(f"There is no verb '{request['verb']}'.")
         except (CurveError, OSError, MemoryError) as failure:
             error = explain(failure)
@@ -210,9 +230,7 @@ class Exporter:
             except CurveError:
                 await asyncio.to_thread(volume.close)
                 raise
-            self._volumes[name] = volume
-            self._options[name] = request.get("options", "")
-            self._full_pools[name] = FullPoolWatch(self._errors())
+            self._keep(volume, request.get("options", ""), self._errors())
         finally:
             self._adding.discard(name)
             self._has_changed = True
@@ -342,20 +360,3 @@ class _Collector:
 
     def describe(self) -> list[Metric]:
         return []
-
-
-def _remove_dead_socket(path: str) -> None:
-    """A socket that nobody listens on is removed; anything else at its place stays."""
-    import socket
-    import stat
-
-    try:
-        if not stat.S_ISSOCK(os.lstat(path).st_mode):
-            raise ConflictError(f"{path} exists and is no socket.", "Remove it, or use another.")
-        with socket.socket(socket.AF_UNIX) as probe:
-            probe.connect(path)
-        raise ConflictError(f"Another process serves {path}.", "Use another path.")
-    except FileNotFoundError:
-        return
-    except ConnectionRefusedError:
-        os.unlink(path)

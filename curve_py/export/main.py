@@ -1,18 +1,24 @@
 """`curve-exporter --dir D --address A`: one exporter, until it is stopped or has no volume.
 
 `curve volume export` starts it (curve_py/local/exports.py), so it has no configuration file.
+systemd starts a persistent vhost-user export by its --record.
 """
 
 from __future__ import annotations
 
 import argparse
+import os
 from collections.abc import Sequence
 from pathlib import Path
 
 from curve_py.discovery.directory import ClusterDirectory
+from curve_py.errors import CurveError, FencedError
 from curve_py.export.exporter import Exporter
+from curve_py.export.vhost_user import VhostUserExporter
+from curve_py.local.exports import VHOST_USER_PREFIX
 from curve_py.local.processes import EXPORTER_PROGRAM
-from curve_py.service.lifecycle import run_service
+from curve_py.local.vhost_user_record import VhostUserRecord, directory_of, record_file
+from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.structured_log import set_up_logging
 
 
@@ -20,18 +26,37 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Runs the exporter and returns the exit code."""
     parser = argparse.ArgumentParser(
         prog=EXPORTER_PROGRAM,
-        description="Serves volumes over NBD or NVMe/TCP. `curve volume export` starts it.",
+        description="Serves volumes over NBD, NVMe/TCP or vhost-user. `curve volume export` "
+        "starts it.",
     )
-    parser.add_argument("--dir", type=Path, required=True, help="the cluster's directory")
+    parser.add_argument("--dir", type=Path, help="the cluster's directory")
     parser.add_argument(
-        "--address", required=True, help="unix:PATH or HOST:PORT for NBD, or nvme+tcp://HOST:PORT"
+        "--address", help="unix:PATH or HOST:PORT for NBD, nvme+tcp://HOST:PORT or vhost-user:PATH"
     )
     parser.add_argument("--metrics", default="", help="HOST:PORT for /metrics")
+    parser.add_argument("--record", type=Path, help="of a vhost-user export, in place of the rest")
     given = parser.parse_args(arguments)
+    if not (given.record or (given.dir and given.address)):
+        parser.error("--dir and --address are required")
     set_up_logging("exporter", "INFO")
+    if given.record:
+        return _serve_vhost_user(given.record.resolve())
+    directory = ClusterDirectory(given.dir)
+    if given.address.startswith(VHOST_USER_PREFIX):
+        return _serve_vhost_user(record_file(directory, given.address))
     return run_service(
-        EXPORTER_PROGRAM,
-        lambda stop: Exporter(ClusterDirectory(given.dir), given.address, given.metrics).serve(
-            stop
-        ),
+        EXPORTER_PROGRAM, lambda stop: Exporter(directory, given.address, given.metrics).serve(stop)
     )
+
+
+def _serve_vhost_user(file: Path) -> int:
+    """It waits for the cluster before it handles signals, so that a signal ends the wait."""
+    try:
+        record = VhostUserRecord.load(file)
+        exporter = VhostUserExporter(directory_of(file), record)
+    except (FencedError, FileNotFoundError) as error:
+        fail(EXPORTER_PROGRAM, error)
+        return os.EX_CONFIG  # systemd does not try again
+    except (CurveError, OSError) as error:
+        return fail(EXPORTER_PROGRAM, error)
+    return run_service(EXPORTER_PROGRAM, exporter.serve)

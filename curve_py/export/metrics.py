@@ -29,13 +29,22 @@ _TARGET = declare(
     refusals="NVMe/TCP connections refused for their NQNs, their key or a limit.",
     digest_errors="NVMe/TCP PDUs that arrived with a wrong header or data digest.",
 )
+_VHOST_USER = declare(
+    "curve_vhost_user", "gauge", connections="1 while a guest is connected over vhost-user."
+) | declare(
+    "curve_vhost_user",
+    "counter",
+    errors="Requests of the guest that were answered with an error.",
+    resubmitted="Requests that were repeated after a restart of the export.",
+    faults="Malformed rings and messages, each of which has stopped the device.",
+)
 _LONGEST_NS = MetricSpec(
     "curve_client_longest_ns",
     "gauge",
     "The older name of `curve_client_longest_seconds`, in nanoseconds.",
     ("volume",),
 )
-METRICS = (*_SERVER.values(), *_TARGET.values(), _LONGEST_NS)
+METRICS = (*_SERVER.values(), *_TARGET.values(), *_VHOST_USER.values(), _LONGEST_NS)
 
 
 def nbd_metrics(
@@ -54,4 +63,13 @@ def nvme_metrics(
     """From the native statistics of the NVMe/TCP target, and of each volume by its name."""
     for key, spec in _TARGET.items():
         yield spec.single(target[key])
+    yield from volume_metrics(volumes)
+
+
+def vhost_user_metrics(
+    server: Mapping[str, int], volumes: Mapping[str, Mapping[str, int]]
+) -> Iterator[Metric]:
+    """From the native statistics of the vhost-user server, and of its volume by name."""
+    for key, spec in _VHOST_USER.items():
+        yield spec.single(server[key])
     yield from volume_metrics(volumes)

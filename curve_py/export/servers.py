@@ -1,7 +1,7 @@
-"""The two native servers that an exporter can run, NBD and NVMe/TCP, behind one interface.
+"""The native servers that an exporter can run, behind one interface.
 
-Each listens from its construction, which raises CurveError. `remove` and `close` may block until
-the requests in flight have ended.
+NBD and NVMe/TCP listen from their construction, which raises CurveError. Their `remove` and `close`
+may block until the requests in flight have ended.
 """
 
 from __future__ import annotations
@@ -13,9 +13,11 @@ from prometheus_client.core import Metric
 
 from curve_py.client import AttachMode, Volume
 from curve_py.client.core.native import VolumeNode
-from curve_py.export.metrics import nbd_metrics, nvme_metrics
+from curve_py.export.metrics import nbd_metrics, nvme_metrics, vhost_user_metrics
+from curve_py.local.export_socket import binding
+from curve_py.local.exports import VHOST_USER_PREFIX
 from curve_py.nvme import NvmeAccess, NvmeSubsystem, subsystem_nqn
-from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER
+from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER, VHOST_USER_EXPORT_HOLDER
 
 VolumeStats = Mapping[str, Mapping[str, int]]  # by name
 
@@ -94,3 +96,39 @@ class NvmeServer:
     def close(self) -> None:
         for uuid in list(self._uuids.values()):
             self._node.nvme_remove(uuid)
+
+
+class VhostUserServer:
+    """It listens while it has its one volume. `close` leaves open requests to a successor."""
+
+    protocol = "vhost_user"
+    holder = VHOST_USER_EXPORT_HOLDER
+
+    def __init__(self, node: VolumeNode, path: str, owner: str) -> None:
+        self._node, self._path, self._owner = node, path, owner
+        self.address = VHOST_USER_PREFIX + path
+
+    def add(self, volume: Volume, uuid: str, access: NvmeAccess) -> None:
+        read_only, serial = volume.mode is AttachMode.READ_ONLY, uuid.replace("-", "")
+        with binding(self._path, self._owner):
+            self._handle = self._node.vhost_listen(
+                self._path, volume.handle, read_only, serial, volume.sector_bytes
+            )
+
+    def remove(self, name: str) -> None:
+        self.close()
+
+    def nqn(self, name: str) -> str:
+        return ""
+
+    def errors(self) -> int:
+        return self._node.vhost_stats(self._handle)["errors"]
+
+    def has_guest(self) -> bool:
+        return self._node.vhost_stats(self._handle)["connections"] > 0
+
+    def metrics(self, volumes: VolumeStats) -> Iterator[Metric]:
+        return vhost_user_metrics(self._node.vhost_stats(self._handle), volumes)
+
+    def close(self) -> None:
+        self._node.vhost_close(self._handle)

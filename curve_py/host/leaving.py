@@ -23,7 +23,9 @@ from curve_py.host.host import Host, locked, not_joined, open_host
 from curve_py.host.record import HostRecord
 from curve_py.host.retiring_services import check_replaceable, retire_services
 from curve_py.host.services import Services
+from curve_py.local.export_unit import persistent_records
 from curve_py.local.settings_files import set_key
+from curve_py.local.vhost_user_record import VhostUserRecord
 
 _SERVING_OTHERS = {"gateway": "exports", "share-server": "shares"}
 
@@ -108,6 +110,11 @@ def _check_unused(layout: Layout, services: Services) -> None:
         raise ConflictError(
             f"This host has attached {', '.join(repr(each.volume_name) for each in devices)}.",
             "Unmount each volume, and run: curve volume detach NAME",
+        )
+    if exports := [VhostUserRecord.load(file) for file in persistent_records(layout)]:
+        raise ConflictError(
+            f"This host exports {', '.join(repr(each.volume) for each in exports)} to guests.",
+            "Stop or migrate each guest, and run: curve volume unexport NAME",
         )
 
 

@@ -21,7 +21,7 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 from urllib.parse import quote
 
 from curve_py.addresses import numeric_address, parse_address
@@ -43,6 +43,8 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.user_files import expand_home
 
 NVME_PREFIX = "nvme+tcp://"  # before the address of an exporter that speaks NVMe/TCP
+VHOST_USER_PREFIX = "vhost-user:"  # before the path of its socket; see vhost_user_exports.py
+VHOST_USER_RECORDS = "vhost-user-*.json"
 START_SECONDS = 30.0
 CALL_SECONDS = 90.0  # an attach may wait for a majority of each copyset
 _POLL_SECONDS = 0.05
@@ -53,7 +55,7 @@ class Export:
     """One volume at one address."""
 
     volume: str
-    address: str  # unix:PATH or HOST:PORT, with the real port
+    address: str  # unix:PATH, vhost-user:PATH or HOST:PORT, with the real port
     pid: int
     mode: str
     http_address: str
@@ -64,6 +66,8 @@ class Export:
 
     @property
     def uri(self) -> str:
+        if self.address.startswith(VHOST_USER_PREFIX):
+            return self.address
         if self.nqn:
             return f"{NVME_PREFIX}{self.address}/{self.nqn}"
         volume = quote(self.volume, safe="")
@@ -77,6 +81,8 @@ class Export:
         option = {"shared": " --shared", "read_only": " --read-only"}.get(self.mode, "")
         address = self.address if self.address.startswith("unix:") else f"tcp:{self.address}"
         where = f"{'--nvme' if self.nqn else '--nbd'} {shlex.quote(address)}"
+        if self.address.startswith(VHOST_USER_PREFIX):
+            where = f"--vhost-user {shlex.quote(self.address.removeprefix(VHOST_USER_PREFIX))}"
         return f"curve volume export {self.volume} {where}{option} {self.options}".rstrip()
 
 
@@ -95,6 +101,16 @@ def parse_nbd_address(text: str) -> str:
     if kind == "tcp" and rest:
         return parse_address(rest)
     raise InvalidError(f"'{text}' is no NBD address.", "Write unix:PATH or tcp:HOST:PORT.")
+
+
+def parse_socket_path(text: str) -> str:
+    """The absolute path of PATH, unix:PATH or vhost-user:PATH. Raises InvalidError."""
+    path = text.removeprefix(VHOST_USER_PREFIX).removeprefix("unix:")
+    if not path or path.startswith("tcp:") or not path.isprintable():
+        raise InvalidError(
+            f"{text!r} is not the path of a socket.", "Write it like /run/curve-exports/vm1.sock."
+        )
+    return parse_nbd_address(f"unix:{path}").removeprefix("unix:")
 
 
 def parse_nvme_address(text: str) -> str:
@@ -117,10 +133,10 @@ class Exports:
         self.folder = directory.run_dir / "exports"
 
     @cached_property
-    def _places(self) -> builtins.list[Exports]:
+    def _places(self) -> builtins.list[Self]:
         """This directory's exporters first, then each sibling's."""
-        siblings = find_siblings(self._directory, lambda other: Exports(other)._has_any())
-        return [self, *map(Exports, siblings)]
+        siblings = find_siblings(self._directory, lambda other: type(self)(other)._has_any())
+        return [self, *map(type(self), siblings)]
 
     def _has_any(self) -> bool:
         return bool(self._running() or self._ended())
@@ -131,6 +147,9 @@ class Exports:
 
     def control_socket(self, name: str) -> Path:
         return self.folder / f"{name}.sock"
+
+    def vhost_user_file(self, name: str) -> Path:
+        return self.folder / VHOST_USER_RECORDS.replace("*", name)
 
     def add(
         self,
@@ -184,6 +203,8 @@ class Exports:
         removed: builtins.list[Export] = []
         cut_off = 0
         for place, name in self._running_anywhere():
+            if place.vhost_user_file(name).exists():
+                continue
             if address and not any(e.address == address for e in place._listed(name)):
                 continue
             answer = place._call(name, {"verb": "remove", "volume": volume})

@@ -60,7 +60,12 @@ NVME_MODULES = (
     "nvmet_tcp",
 )
 LUKS_MODULES = ("ecb", "xts", "dm_crypt")
-EXTRA_MODULES = {"--shares": SHARE_MODULES, "--nvme": NVME_MODULES, "--luks": LUKS_MODULES}
+EXTRA_MODULES = {
+    "--shares": SHARE_MODULES,
+    "--nvme": NVME_MODULES,
+    "--luks": LUKS_MODULES,
+    "--disk": ("virtio_blk",),
+}
 PROGRAMS = (
     "blkdiscard",
     "blockdev",
@@ -153,19 +158,23 @@ def _libraries(program: str) -> list[str]:
     return re.findall(r"(/\S+) \(0x", output)
 
 
-def build(modules: Path, busybox: Path, init: Path, *, of_host: bool, extra: list[str]) -> bytes:
-    """`of_host`: the guest has the host's file system, and needs no programs of its own."""
+def build(
+    modules: Path, busybox: Path, init: Path, *, of_host: bool, extra: list[str], more: list[str]
+) -> bytes:
+    """`of_host`: the guest has the host's file system, and needs no programs of its own. `more` has
+    the paths of further programs.
+    """
     archive = Archive()
     for directory in ("bin", "dev", "mnt", "proc", "sys", "tmp"):
         archive.directory(directory)
     archive.character_device("dev/console", 5, 1)
     archive.file("init", init.read_bytes())
     archive.file("bin/busybox", busybox.read_bytes())
-    for program in () if of_host else PROGRAMS:
+    for program in () if of_host else (*PROGRAMS, *more):
         path = shutil.which(program, path=_SEARCH_PATH)
         if path is None:
             raise SystemExit(f"the program {program} is not installed")
-        archive.file(f"tools/{program}", Path(path).read_bytes())
+        archive.file(f"tools/{Path(program).name}", Path(path).read_bytes())
         for library in _libraries(path):
             archive.file(library.lstrip("/"), Path(library).read_bytes())
     names = (HOST_MODULES if of_host else MODULES) + tuple(extra)
@@ -178,4 +187,5 @@ if __name__ == "__main__":
     modules, busybox, init, output = map(Path, sys.argv[1:5])
     of_host = "--of-host" in sys.argv[5:]
     extra = [name for option in sys.argv[5:] for name in EXTRA_MODULES.get(option, ())]
-    output.write_bytes(build(modules, busybox, init, of_host=of_host, extra=extra))
+    more = [word for word in sys.argv[5:] if not word.startswith("--")]
+    output.write_bytes(build(modules, busybox, init, of_host=of_host, extra=extra, more=more))

@@ -16,6 +16,7 @@ from curve_py.local.exports import Exports
 from curve_py.local.processes import stop_strays
 from curve_py.local.relocation import check_may_stop
 from curve_py.local.share_server import LocalShareServer
+from curve_py.local.vhost_user_exports import VhostUserExports
 
 
 def run(
@@ -44,6 +45,7 @@ def run(
             exports = Exports(directory).stop_all()
             stopped += cluster.stop(description) + stop_strays(directory)
             if delete:
+                VhostUserExports(directory).remove_units()
                 cluster.delete(description)
         what = f"the data stays in {directory.path}."
         if delete:

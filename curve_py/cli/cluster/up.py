@@ -22,6 +22,7 @@ from curve_py.local.exports import Exports, export_fields
 from curve_py.local.processes import AGENT, SHARE_SERVER
 from curve_py.local.relocation import relocate
 from curve_py.local.share_server import LocalShareServer
+from curve_py.local.vhost_user_exports import VhostUserExports
 from curve_py.sizes import parse_size
 
 
@@ -90,7 +91,7 @@ def run(
             "All replicas are on this machine: the data survives the loss of a chunkserver, but "
             "not of the machine or its disk."
         )
-    ended = Exports(directory).ended()
+    ended = Exports(directory).ended() + VhostUserExports(directory).stopped()
     for export in ended:
         output.note(f"Not exported any more; to export it again: {export.command}")
     if not foreground:

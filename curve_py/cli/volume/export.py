@@ -1,4 +1,4 @@
-"""curve volume export NAME --nbd ADDRESS | --nvme ADDRESS."""
+"""curve volume export NAME --nbd ADDRESS | --nvme ADDRESS | --vhost-user SOCKET."""
 
 from __future__ import annotations
 
@@ -28,6 +28,7 @@ from curve_py.cli.options import (
     check_one_of,
 )
 from curve_py.cli.output import Output
+from curve_py.cli.volume.guest_settings import libvirt_elements, qemu_options
 from curve_py.client import AttachMode, Cluster
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import (
@@ -40,11 +41,13 @@ from curve_py.errors import (
 from curve_py.local.agent import LocalAgent
 from curve_py.local.exports import (
     Export,
-    Exports,
     export_fields,
     parse_nbd_address,
     parse_nvme_address,
+    parse_socket_path,
 )
+from curve_py.local.vhost_user_exports import Started, VhostUserExports
+from curve_py.local.vhost_user_record import VhostUserRecord
 from curve_py.nvme import NvmeAccess, connect_command
 from curve_py.proto import agent_pb2 as pb
 from curve_py.records.snapshots import is_snapshot_name
@@ -59,6 +62,19 @@ def run(
     nvme: Annotated[
         str, typer.Option("--nvme", metavar="ADDRESS", help="NVMe/TCP at tcp:HOST:PORT.")
     ] = "",
+    vhost_user: Annotated[
+        str, typer.Option(metavar="SOCKET", help="vhost-user-blk at this path, for QEMU.")
+    ] = "",
+    socket_owner: Annotated[
+        str,
+        typer.Option(
+            metavar="USER:GROUP", help="Of the vhost-user socket. Root's default: libvirt's user."
+        ),
+    ] = "",
+    persist: Annotated[
+        bool,
+        typer.Option("--persist", help="systemd restarts the vhost-user export, also at boot."),
+    ] = False,
     allow_host: AllowHostOption = None,
     any_host: AnyHostOption = False,
     host_key: HostKeyOption = None,
@@ -85,18 +101,29 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Export a volume over NBD or NVMe/TCP, from a process of its own.
+    """Export a volume over NBD, NVMe/TCP or vhost-user, from a process of its own.
 
     An exclusive export (the default) fences the volume's present user. If that is a device of this
     machine, it needs --steal. So does --shared, to fence an exclusive user. Volumes at one address
     share a process, and clients choose among them by name or NQN. Unless it is on a loopback
     address, an NVMe/TCP export needs --allow-host or --allow-any-host. A snapshot VOLUME@NAME is
     exported read-only.
+
+    A vhost-user export fences another user only with --steal, and keeps the volume until it is
+    unexported. If its process has died, the same command restarts it, and the guest goes on.
     """
-    if bool(nbd) == bool(nvme):
-        raise typer.BadParameter("Give either --nbd ADDRESS or --nvme ADDRESS.")
-    if nbd and (allow_host or any_host or host_key or controller_key):
-        raise InvalidError("NBD has no hosts or keys.", "Use --nvme, or leave those options out.")
+    if sum(map(bool, (nbd, nvme, vhost_user))) != 1:
+        raise typer.BadParameter(
+            "Give either --nbd ADDRESS, --nvme ADDRESS or --vhost-user SOCKET."
+        )
+    if not nvme and (allow_host or any_host or host_key or controller_key):
+        raise InvalidError(
+            f"{'NBD' if nbd else 'vhost-user'} has no hosts or keys.",
+            "Use --nvme, or leave those options out.",
+        )
+    if not vhost_user and (persist or socket_owner):
+        raise InvalidError("--persist and --socket-owner need --vhost-user.", "Leave them out.")
+    check_one_of(persist=persist, foreground=foreground)
     check_one_of(read_only=read_only, shared=shared, migrate=migrate)
     check_one_of(steal=steal, migrate=migrate)
     mode = AttachMode.EXCLUSIVE
@@ -106,6 +133,16 @@ def run(
         mode = AttachMode.SHARED
     directory = ClusterDirectory(dir)
     directory.load()
+    exports, output = VhostUserExports(directory), Output(json)
+    if vhost_user:
+        check_one_of(steal=steal, refuse=refuse)
+        path = parse_socket_path(vhost_user)
+        wanted = VhostUserRecord(name, path, str(mode), socket_owner, metrics)
+        started = exports.start(wanted, steal=steal, migrate=migrate, persist=persist)
+        _print_vhost_user(output, started, path)
+        if foreground:
+            _stay(exports, started.export, output)
+        return
     address = parse_nvme_address(nvme) if nvme else parse_nbd_address(nbd)
     given = access_of(allow_host, any_host, host_key, controller_key)
     access = _access_at(address, given) if nvme else None
@@ -113,16 +150,13 @@ def run(
     if not (steal or migrate) and mode is not AttachMode.READ_ONLY:
         _check_device(directory, name, mode)
     check_attachable(directory, name)
-    exports = Exports(directory)
     refuse |= shared and not steal
     export, fenced = exports.add(
         name, address, str(mode), metrics, refuse, access, options, migrate
     )
-    output = Output(json)
     output.result(
         {"export": export_fields(export), "fenced": fenced},
-        f"Volume '{name}' is exported at {export.uri} by process {export.pid}.",
-        *(f"It was taken from {holder}, who is fenced." for holder in fenced),
+        *_summary(export, fenced),
         *_how_to_connect(export, bool(host_key), bool(controller_key)),
     )
     if nbd and not (export.address.startswith("unix:") or is_loopback(export.address)):
@@ -131,7 +165,36 @@ def run(
             f"{export.address} can use the volume. Prefer a unix socket, or loopback and a tunnel.",
         )
     if foreground:
-        _stay(exports, name, output)
+        _stay(exports, export, output)
+
+
+def _summary(export: Export, fenced: list[str]) -> list[str]:
+    return [
+        f"Volume '{export.volume}' is exported at {export.uri} by process {export.pid}.",
+        *(f"It was taken from {holder}, who is fenced." for holder in fenced),
+    ]
+
+
+def _print_vhost_user(output: Output, started: Started, path: str) -> None:
+    qemu, libvirt = qemu_options(path), libvirt_elements(path)
+    output.result(
+        {
+            "export": export_fields(started.export),
+            "fenced": started.fenced,
+            "unit": started.unit,
+            "qemu": shlex.split(" ".join(qemu)),
+            "libvirt": "\n".join(libvirt),
+        },
+        *_summary(started.export, started.fenced),
+        f"systemd keeps it running as {started.unit}."
+        if started.unit
+        else "If that process dies, repeat this command. With --persist, systemd restarts it.",
+        "Give QEMU these options, with the guest's memory in place of 2G:",
+        *(f"  {line} \\" for line in qemu[:-1]),
+        f"  {qemu[-1]}",
+        "Or give libvirt's domain this memory, and among its devices this disk:",
+        *(f"  {line}" for line in libvirt),
+    )
 
 
 def _access_at(address: str, given: NvmeAccess) -> NvmeAccess:
@@ -194,8 +257,9 @@ def _check_device(directory: ClusterDirectory, name: str, mode: AttachMode) -> N
             )
 
 
-def _stay(exports: Exports, name: str, output: Output) -> None:
-    stopping = False
+def _stay(exports: VhostUserExports, own: Export, output: Output) -> None:
+    """Another export of the volume may have the guest after a migration, so it is left alone."""
+    name, stopping = own.volume, False
 
     def stop(*_: object) -> None:
         nonlocal stopping
@@ -206,9 +270,9 @@ def _stay(exports: Exports, name: str, output: Output) -> None:
     output.note("Interrupt to end the export.")
     while not stopping:
         time.sleep(0.5)
-        if not any(export.volume == name for export in exports.list()):
+        if not any((e.volume, e.address) == (name, own.address) for e in exports.list()):
             raise UnavailableError(f"The export of volume '{name}' has ended.")
     try:
-        exports.remove(name)
+        exports.remove(name, own.address, force=True)
     except NotFoundError:
         return

@@ -11,7 +11,14 @@ from curve_py.cli.output import Output
 from curve_py.client import AttachMode
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError
-from curve_py.local.exports import Exports, export_fields, parse_nbd_address, parse_nvme_address
+from curve_py.local.exports import (
+    VHOST_USER_PREFIX,
+    export_fields,
+    parse_nbd_address,
+    parse_nvme_address,
+    parse_socket_path,
+)
+from curve_py.local.vhost_user_exports import VhostUserExports
 
 
 def run(
@@ -20,20 +27,21 @@ def run(
         str,
         typer.Option("--address", metavar="ADDRESS", help="End only the export at this address."),
     ] = "",
+    force: Annotated[
+        bool, typer.Option("--force", help="End a vhost-user export although a guest uses it.")
+    ] = False,
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """End the exports of a volume from this machine."""
     directory = ClusterDirectory(dir)
     directory.load()
-    exports = Exports(directory)
+    exports = VhostUserExports(directory)
     if address:
-        address = (parse_nbd_address if address.startswith("unix:") else parse_nvme_address)(
-            address
-        )
+        address = _parse_address(exports, address)
     else:
         _check_not_migrating(exports, name)
-    removed, cut_off = exports.remove(name, address)
+    removed, cut_off = exports.remove(name, address, force=force)
     lines = [f"Volume '{name}' is not exported at {export.address} any more." for export in removed]
     if cut_off:
         lines.append(
@@ -46,9 +54,19 @@ def run(
     )
 
 
-def _check_not_migrating(exports: Exports, name: str) -> None:
+def _parse_address(exports: VhostUserExports, text: str) -> str:
+    if text.startswith("unix:"):
+        own = VHOST_USER_PREFIX + parse_socket_path(text)
+        is_own = any(each.address == own for each in exports.list() + exports.stopped())
+        return own if is_own else parse_nbd_address(text)
+    if text.startswith((VHOST_USER_PREFIX, "/")) or ":" not in text:
+        return VHOST_USER_PREFIX + parse_socket_path(text)
+    return parse_nvme_address(text)
+
+
+def _check_not_migrating(exports: VhostUserExports, name: str) -> None:
     """One of the two exports has the running guest."""
-    own = [each for each in exports.list() if each.volume == name and not each.fenced]
+    own = [e for e in exports.list() + exports.stopped() if e.volume == name and not e.fenced]
     addresses = [each.address for each in own if each.mode == AttachMode.EXCLUSIVE]
     if len(addresses) > 1:
         raise ConflictError(

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from curve_py.qos import NO_LIMITS, QosLimits
-from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER, SECTOR_BYTES
+from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER, SECTOR_BYTES, VHOST_USER_EXPORT_HOLDER
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.features.attachments.records import Attachment, AttachMode, Fence, Publication
 from metaserver.features.mirrors.records import FormerPlace, MirrorPlace
@@ -183,6 +183,11 @@ def freeing(volume: Volume, attachment: Attachment | None = None) -> str:
     if node_id:
         return f"Unmount it on {node_id}, then run `curve volume detach {volume.name}` there"
     end = ending(volume.name, attachment.attachment_id)
+    if attachment.holder.startswith(VHOST_USER_EXPORT_HOLDER):
+        return (
+            f"Stop its guest and run `curve volume unexport {volume.name}` on that host, or, if "
+            f"the host is gone, use {end}"
+        )
     if attachment.holder.startswith((EXPORT_HOLDER, NVME_EXPORT_HOLDER)):
         return (
             f"End the export with `curve volume unexport {volume.name}`, or, if its process is "

@@ -23,7 +23,7 @@ def connect(path):
 
 
 class Machine:
-    """`disk` is the value of QEMU's -drive, without its id and interface."""
+    """`disk` is the value of QEMU's -drive, without its id and interface, or None."""
 
     def __init__(self, log, disk, *options, memory_mib=384):
         self._folder = tempfile.TemporaryDirectory(prefix="curve-vm-")
@@ -33,12 +33,9 @@ class Machine:
         command += WITHOUT_CMPXCHG16B
         command += ["-m", str(memory_mib), "-qmp", f"unix:{monitor},server=on,wait=off"]
         command += ["-serial", f"file:{log}", "-serial", f"unix:{shell},server=on"]
-        command += [
-            "-drive",
-            f"{disk},id=disk,if=none",
-            "-device",
-            "virtio-blk,drive=disk,bootindex=0",
-        ]
+        if disk:
+            command += ["-drive", f"{disk},id=disk,if=none"]
+            command += ["-device", "virtio-blk,drive=disk,bootindex=0"]
         self.process = subprocess.Popen([*command, *options], stdin=subprocess.DEVNULL)
         self._shell = connect(shell)
         self._monitor = connect(monitor)

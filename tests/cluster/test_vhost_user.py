@@ -1,0 +1,183 @@
+"""`curve volume export --vhost-user` with QEMU's client. tests/vm/vhost_user has a real guest."""
+
+from __future__ import annotations
+
+import json
+import os
+import shlex
+import signal
+import stat
+import subprocess
+import tempfile
+import urllib.request
+from dataclasses import replace
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+from harness.clients import qemu_io
+from harness.clients.qemu_io import connected, end_exporter
+from harness.cluster import RunningCluster
+from harness.paths import BUILD
+
+from curve_py.discovery.directory import ClusterDirectory
+from curve_py.errors import ConflictError, CurveError, FencedError
+from curve_py.local.elsewhere import find_directory
+from curve_py.local.processes import console_script
+from curve_py.local.vhost_user_exports import VhostUserExports
+from curve_py.local.vhost_user_record import VhostUserRecord, record_file
+
+pytestmark = pytest.mark.skipif(not qemu_io.IS_AVAILABLE, reason="libblkio comes from Debian")
+
+
+@pytest.fixture
+def folder():
+    """Its path is short enough for sockets."""
+    with tempfile.TemporaryDirectory(prefix="curve-") as path:
+        yield Path(path)
+
+
+@pytest.fixture
+def exports(cluster):
+    return VhostUserExports(cluster.local.directory)
+
+
+@pytest.fixture
+def client(cluster, exports, folder):
+    with cluster.connect() as found:
+        found.volumes().create("vm", "32MiB")
+        yield found
+        for export in exports.list() + exports.stopped():
+            exports.remove(export.volume, export.address, force=True)
+        found.volumes().delete("vm", force=True, skip_trash=True)
+
+
+def wanted(socket, **more):
+    return VhostUserRecord("vm", str(socket), "exclusive", **more)
+
+
+def attachments(client):
+    return client.volumes().get("vm").attachments
+
+
+def test_the_commands_export_restart_and_unexport(cluster, client, exports, folder):
+    socket = folder / "new/a,b 'c'&.sock"
+    options = ("--socket-owner", f":{os.getgid()}", "--metrics", "127.0.0.1:0")
+    said = cluster.curve("volume", "export", "vm", "--vhost-user", str(socket), *options)
+    assert stat.S_IMODE(socket.stat().st_mode) == 0o660
+    assert f"path={folder}/new/a,,b 'c'&.sock,reconnect" in said["qemu"][-3]
+    domain = ElementTree.fromstring(f"<domain>{said['libvirt']}</domain>")
+    assert domain.find("disk/source").get("path") == str(socket)
+    with connected(socket) as run:
+        for line in ("write -P 7 15M 2M", "write -z 16M 4k", "discard 15M 64k"):
+            run(line)
+        with urllib.request.urlopen(f"http://{said['export']['http_address']}/metrics") as page:
+            assert b"curve_vhost_user_connections 1" in page.read()
+        assert "A guest uses volume 'vm'" in cluster.run("volume", "unexport", "vm").stderr
+        assert exports.start(wanted(socket)).export.pid == said["export"]["pid"]
+
+    # A guest may be waiting for the restart, so the volume is not free.
+    end_exporter(exports, said["export"]["pid"])
+    assert "Stop its guest" in cluster.run("volume", "delete", "vm").stderr
+    cluster.curve(*shlex.split(exports.stopped()[0].command)[1:])
+    with connected(socket) as run:
+        for line in ("read -P 0 15M 64k", "read -P 0 16M 4k", "read -P 7 16388k 1020k"):
+            run(line)
+    cluster.curve("volume", "unexport", "vm", "--address", str(socket))
+    assert not socket.exists()
+    assert [*attachments(client), *exports.list(), *exports.stopped()] == []
+
+
+def test_a_restart_fences_only_its_predecessor(cluster, client, exports, folder):
+    old, new = wanted(folder / "old"), wanted(folder / "new")
+    first = exports.start(old).export
+    with pytest.raises(ConflictError, match="--migrate"):
+        exports.start(new)
+    exports.start(new, migrate=True)
+    with connected(new.socket) as run:
+        end_exporter(exports, first.pid, signal.SIGTERM)
+        assert "is migrating" in cluster.run("volume", "unexport", "vm").stderr
+        assert exports.start(old, steal=True).export.attachment_id != first.attachment_id
+        assert len(attachments(client)) == 2
+        run("write 0 4k")
+        exports.remove("vm", old.address)
+        run("write 0 4k")
+    assert len(attachments(client)) == 1
+
+
+def test_an_export_never_takes_a_lost_volume_back(cluster, client, exports, folder):
+    own = wanted(folder / "a")
+    pid = exports.start(own).export.pid
+    with (
+        connected(own.socket) as run,
+        client.volumes().open("vm"),
+        pytest.raises(OSError, match="Input/output error"),
+    ):
+        run("write 0 4k")
+    end_exporter(exports, pid)
+    with pytest.raises(FencedError, match="has lost volume"):
+        exports.start(own)
+    file = record_file(cluster.local.directory, own.address)
+    as_unit = subprocess.run([console_script("curve-exporter"), "--record", file], check=False)
+    assert as_unit.returncode == os.EX_CONFIG
+    assert not attachments(client)
+
+
+def test_mistakes_fence_nobody_and_leave_nothing(client, exports, folder):
+    (folder / "file").touch()
+    own = wanted(folder / "a")
+    with client.volumes().open("vm") as user:
+        for bad in (
+            wanted(folder / "file"),
+            wanted(folder / "file/a"),
+            replace(own, owner="no such user"),
+            replace(own, volume="none"),
+        ):
+            with pytest.raises((CurveError, OSError)):
+                exports.start(bad, steal=True)
+        user.write(0, bytes(4096))
+    with pytest.raises(CurveError, match="did not start"):
+        exports.start(replace(own, metrics="no port"))
+    assert not os.path.exists(own.socket)
+    assert [*attachments(client), *exports.stopped()] == []
+
+
+def test_a_snapshot_is_read_only_and_restarts_with_its_own_key(
+    cluster, client, folder, monkeypatch
+):
+    with client.volumes().open("vm") as volume:
+        volume.write(0, b"\5" * 4096)
+    client.snapshots().create(["vm@s"])
+    monkeypatch.setenv("XDG_STATE_HOME", str(folder))
+    secret = folder / "key"
+    cluster.curve("key", "create", "host", "--role=admin", f"--output={secret}")
+    directory = ClusterDirectory(find_directory(None, client.metaservers, secret))
+    exports, own = VhostUserExports(directory), VhostUserRecord("vm@s", f"{folder}/a", "read_only")
+    end_exporter(exports, exports.start(own).export.pid)
+    directory.secret_file.unlink()  # the next command may link another key
+    command = [console_script("curve-exporter"), "--record", record_file(directory, own.address)]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as as_unit:
+        try:
+            assert any('"serving"' in line for line in as_unit.stderr)
+            assert stat.S_IMODE(os.stat(own.socket).st_mode) == 0o600
+            with connected(own.socket, "--read-only") as run:
+                run("read -P 5 0 4k")
+            with pytest.raises(OSError, match="read-only"), connected(own.socket):
+                pass
+        finally:
+            as_unit.terminate()
+    directory.secret_file.symlink_to(secret)
+    exports.remove("vm@s")
+    client.snapshots().delete("vm@s")
+    client.keys().revoke("host", forget=True)
+
+
+@pytest.mark.long
+def test_the_benchmark_compares_it_with_nbd(tmp_path):
+    words = ("bench", "vhost-user", "--runs", "1", "--seconds", "1")
+    prefix = ("env", f"CURVE_QEMU_IMG={BUILD}/qemu/qemu-img")
+    done = RunningCluster(tmp_path).run(*words, prefix=prefix)
+    assert done.returncode == 0, done.stderr
+    figures = {each["name"]: each for each in json.loads(done.stdout)["figures"]}
+    for name in ("reads_to_nbd", "writes_to_nbd"):
+        assert min(figures[name]["measured"], figures[name]["baseline"]) > 0
