@@ -204,9 +204,7 @@ def _tell_cluster(
     """False: the metaservers have no leader yet. Raises CurveError."""
     with Cluster(known, credential) as cluster:
         try:
-            cluster.client.call(
-                "GetClusterStatus", meta_pb2.GetClusterStatusRequest(), _LEADER_SECONDS
-            )
+            cluster.client.call("GetClusterInfo", meta_pb2.GetClusterInfoRequest(), _LEADER_SECONDS)
         except CurveError:
             return False
         if not any(service.startswith(("meta", "chunk")) for service in layout.services()):

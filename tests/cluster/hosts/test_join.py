@@ -25,6 +25,7 @@ from curve_py.host import memory_check
 from curve_py.host.disks import plan_disks
 from curve_py.host.host import open_host
 from curve_py.host.leaving import remove_services
+from curve_py.host.moving import move_host
 from curve_py.host.partitions import find_partitions, write_table
 from curve_py.host.retiring import Consent, remove_host
 from curve_py.host.setup import Options, Setup
@@ -200,6 +201,7 @@ def test_a_host_without_servers_gets_only_a_key_of_its_own(first, refused, tmp_p
     assert node.held().name == "node:gr%C3%B6%C3%9Fe%201"
     files = [path for path in node.layout.root.rglob("*") if path.is_file()]
     assert not any(first.held().secret.hex() in path.read_text() for path in files)
+    assert move_host(node.layout, [node.address], print, start=False).is_finished
     with pytest.raises(CurveError, match="needs a token to run servers"):
         setup_of(node).join(None, metaserver=True, replaces="", pool=True)
     refused("only hosts without disks", tmp_path, token=token)
