@@ -15,8 +15,6 @@ from curve_py.cli.tree import app
 SEED = os.environ.get("SEAMS_SEED")
 LONG_SECONDS = 1800
 LEFT_OUT = {
-    "volume export": "to the cluster, an export is an attachment",
-    "volume unexport": "to the cluster, an export is an attachment",
     "volume headroom": "it matters only in a full pool",
     "volume trace": "it only measures",
     **{

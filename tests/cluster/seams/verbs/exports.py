@@ -1,0 +1,28 @@
+"""vhost-user exports, which keep their attachment when their process is killed."""
+
+from cluster.seams.content import BLOCK
+from cluster.seams.registry import verb
+from harness.clients import qemu_io
+
+from curve_py.local.vhost_user_exports import VhostUserExports
+from curve_py.local.vhost_user_record import VhostUserRecord
+
+
+@verb("volume export", "volume unexport")
+def restart_an_export(world):
+    volume, byte = world.some_volume(), world.random.randrange(1, 256)
+    world.note(volume.name)
+    world.heal()
+    exports = VhostUserExports(world.servers.local.directory)
+    world.resources.callback(exports.stop_all)
+    wanted = VhostUserRecord(volume.name, str(world.directory / "guest.sock"), "exclusive")
+    # A present user stands for the other host of a migration, which the restart must not fence.
+    started = exports.start(wanted, migrate=True)
+    qemu_io.end_exporter(exports, started.export.pid)
+    exports.start(wanted)
+    if qemu_io.IS_AVAILABLE:
+        with qemu_io.connected(wanted.socket) as run:
+            run(f"write -P {byte} 0 {BLOCK}")
+        volume.change(volume.content.written(0, bytes([byte]) * BLOCK))
+    exports.remove(volume.name, force=True)
+    world.verify(volume)
