@@ -62,6 +62,10 @@ Fault Queue::start() {
     next_available_ = next_used_ + heads->size();
     to_repeat_.assign(heads->begin(), heads->end());
   }
+  // Answers come in any order, so the used index alone would repeat requests that have ended.
+  const bool had_open = ring_.has_open_note(next_used_) || ring_.has_open_note(next_used_ + 1);
+  if (had_open && to_repeat_.empty() && !CURVE_MUTANT("r22_guesses_the_open_requests"))
+    return "the guest has migrated while its export was down, and must be restarted";
   // A predecessor may have died between an answer and its mark or its interrupt.
   ring_.mark_all_used();
   owes_interrupt_ = running_ = true;
@@ -109,6 +113,8 @@ bool Queue::take(uint16_t head) {
 void Queue::answer(const Chain& chain, UsedElement element) {
   if (!CURVE_MUTANT("r22_data_is_not_logged")) chain.mark_writable(guest_.log);
   record_.answering(element.head);
+  if (inflight_ > 1 || static_cast<int16_t>(next_available_ - next_used_) > 1)
+    ring_.note_open(next_used_ + 1);
   ring_.publish(next_used_++, element);
   record_.answered(element.head, next_used_);
   is_inflight_[element.head] = false;

@@ -6,6 +6,7 @@ namespace curve::exports::vhost {
 namespace {
 
 constexpr uint16_t kNoInterrupt = 1;
+constexpr uint32_t kOpenNote = 0x4E45504F;  // "OPEN", which is no valid head
 
 uint16_t* map_words(const GuestMemory& memory, uint64_t address, size_t count) {
   std::byte* first = memory.at_front_end(address, count * sizeof(uint16_t));
@@ -37,10 +38,24 @@ bool Ring::await_kick(uint16_t index) {
   return available_index() == index;
 }
 
-void Ring::publish(uint16_t index, UsedElement element) {
+void Ring::put_used(uint16_t index, UsedElement element) {
   const size_t word = kEntries + position(index) * kElementWords;
   std::memcpy(&used_[word], &element, sizeof element);
   mark_used(word, kElementWords);
+}
+
+void Ring::note_open(uint16_t index) { put_used(index, {kOpenNote, index}); }
+
+bool Ring::has_open_note(uint16_t index) const {
+  UsedElement element{};
+  copy_once(&element,
+            reinterpret_cast<const std::byte*>(&used_[kEntries + position(index) * kElementWords]),
+            sizeof element);
+  return element.head == kOpenNote && element.written_bytes == index;
+}
+
+void Ring::publish(uint16_t index, UsedElement element) {
+  put_used(index, element);
   store_release(used_[kIndex], index + 1);
   mark_used(kIndex, 1);
 }

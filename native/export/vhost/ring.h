@@ -32,6 +32,10 @@ class Ring {
 
   uint16_t used_index() const { return load_acquire(used_[kIndex]); }
   void publish(uint16_t index, UsedElement element);
+  // Notes in the free entry `index` that requests are open. Their first answer overwrites the note.
+  // Unlike the in-flight area, it migrates with the guest.
+  void note_open(uint16_t index);
+  bool has_open_note(uint16_t index) const;
   // Whether the guest wants an interrupt for the `count` entries before the used index `index`.
   bool wants_interrupt(uint16_t index, uint64_t count) const;
   void mark_all_used() const { mark_used(0, used_words()); }
@@ -43,6 +47,7 @@ class Ring {
   size_t position(uint16_t index) const { return index & (size_ - 1); }
   size_t available_words() const { return kEntries + size_ + has_event_index_; }
   size_t used_words() const { return kEntries + size_ * kElementWords + has_event_index_; }
+  void put_used(uint16_t index, UsedElement element);
   void mark_used(size_t word, size_t count) const;
 
   const DirtyLog& log_;

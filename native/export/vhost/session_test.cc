@@ -213,6 +213,30 @@ TEST_F(Vhost, ADeathRightAfterAMigrationLosesNoRequest) {
 
 // ---- migration ----
 
+TEST_F(Vhost, AGuestThatLeftADeadServerRepeatsNoEndedWrite) {
+  start();
+  hold(write(0, sector_of('a')));
+  run(write(1, sector_of('b')));
+  kill();
+  area = {};
+  for (int starts = 0; starts < 2; ++starts) {
+    start();
+    EXPECT_EQ(server->stats().writes, 0u);
+    EXPECT_EQ(server->stats().faults, 1u);
+  }
+}
+
+TEST_F(Vhost, AGuestMayLeaveADeadServerThatHadAnsweredEverything) {
+  start();
+  hold(write(0, sector_of('a')));
+  run(write(1, sector_of('b')));
+  release();
+  kill();
+  area = {};
+  start();
+  EXPECT_EQ(run(read(0)), kOk);
+}
+
 TEST_F(Vhost, AQueueStopsOnlyWhenItsRequestsHaveEnded) {
   Driver idle(memory, 1);
   start();
