@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import importlib
 import tempfile
 from functools import partial
 from pathlib import Path
 
 import pytest
+from bench.counts.large_cluster import LargeCluster
 from harness.administration import DATA, content, fill
 from harness.cluster import RunningCluster
-from harness.paths import ROOT
 from harness.wait import eventually, eventually_async
 
 from curve_py.access.credential import Credential
@@ -24,13 +23,10 @@ from metaserver.domain.state_file import restore
 
 
 @pytest.fixture
-def large(monkeypatch, volumes):
-    monkeypatch.syspath_prepend(ROOT / "tools/bench/counts")
+def large(volumes):
     with tempfile.TemporaryDirectory(prefix="curve-test-") as directory:
         store_bytes = (128 + volumes // 2) << 20  # its space for records follows its size
-        made = importlib.import_module("large_cluster").LargeCluster(
-            Path(directory), 1, store_bytes
-        )
+        made = LargeCluster(Path(directory), 1, store_bytes)
         try:
             yield made
         finally:

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import math
 import random
 from collections import Counter
 from itertools import pairwise
@@ -77,9 +78,9 @@ async def test_only_dead_servers_of_each_kind_are_found(leader, overload):
         await leader.workers.heartbeat(Worker("w", 1, 0), [], leaving=False)
 
     async def verdicts_within(seconds):
-        found, end = set(), clock.monotonic() + seconds
-        while clock.monotonic() < end:
-            advance(4 * (overload == "stalls"))
+        found, stall_seconds = set(), 4 * (overload == "stalls")
+        for _ in range(math.ceil(seconds / (stall_seconds + 0.5))):
+            advance(stall_seconds)
             await asyncio.sleep(0.5)
             shares.begin_pass()
             gateways.begin_pass()

@@ -21,7 +21,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from large_state import SNAPSHOTS, state_lines
+from bench.counts.large_state import SNAPSHOTS, state_lines
 
 from curve_py._native.checksum import crc32c
 from curve_py.client import Cluster
