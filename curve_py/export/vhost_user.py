@@ -11,23 +11,19 @@ It may be stopped or killed at any moment, and its guest then waits for the next
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 import os
 import socket
 import time
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from curve_py.client import AttachMode, Cluster, Volume
 from curve_py.client.core import attachment
 from curve_py.client.core.calls import run
 from curve_py.client.core.map_watch import MapWatcher
-from curve_py.discovery.client_settings import read_client_settings
 from curve_py.discovery.directory import ClusterDirectory
-from curve_py.discovery.host_layout import Layout
-from curve_py.errors import ConfigError, CurveTimeoutError, FencedError, UnavailableError
+from curve_py.errors import CurveTimeoutError, FencedError, UnavailableError
 from curve_py.export.exporter import Exporter
 from curve_py.export.servers import VhostUserServer
 from curve_py.local.export_socket import check_bindable
@@ -51,7 +47,7 @@ class VhostUserExporter(Exporter):
         if _is_unit():  # no command has recorded it
             exports.control_socket(name).unlink(missing_ok=True)
             processes.record(name, os.getpid())
-        super().__init__(directory, record.address, record.metrics, _connect(directory, record))
+        super().__init__(directory, record.address, record.metrics, record.connect(directory))
         self._own = record
         self._volume, self._uuid = _continue_attachment(self._cluster, record)
 
@@ -80,21 +76,6 @@ class VhostUserExporter(Exporter):
 
 def _is_unit() -> bool:
     return os.environ.get("SYSTEMD_EXEC_PID") == str(os.getpid())
-
-
-def _connect(directory: ClusterDirectory, record: VhostUserRecord) -> Cluster:
-    """The metaservers may have been replaced since the export was created. A host of the same
-    cluster knows the present ones.
-    """
-    description, secret = directory.load(), Path(record.secret_file)
-    if not description.elsewhere:
-        return Cluster.connect(directory.path)
-    addresses = [each.grpc_address for each in description.metaservers]
-    with contextlib.suppress(ConfigError):
-        host = read_client_settings(Layout())
-        if host and (host.secret_file == secret or set(host.metaservers) & set(addresses)):
-            addresses = host.metaservers
-    return Cluster.connect(metaservers=addresses, secret=secret)
 
 
 def _continue_attachment(cluster: Cluster, record: VhostUserRecord) -> tuple[Volume, str]:

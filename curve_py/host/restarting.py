@@ -2,7 +2,8 @@
 
 A service is *outdated* if it has mapped a program or a library that was replaced since, or another
 installation of Curve than this one. A restart makes that false, so an upgrade keeps no state. The
-caller decides whether the cluster can spare the service. Needs root and systemd. Blocks.
+caller decides whether the cluster can spare the service. Only this host has the records of its
+vhost-user exports, so it may refuse to restart one. Needs root and systemd. Blocks.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from curve_py.host.doctor import choose
 from curve_py.host.host import locked
 from curve_py.host.services import Services, kind_of, unit_name
 from curve_py.linux.programs import run_program
+from curve_py.local.export_unit import export_services, restart_obstacle
 from curve_py.local.processes import clean_environment, console_script
 from curve_py.proto import agent_pb2
 from curve_py.proto import host_pb2 as pb
@@ -44,14 +46,25 @@ class HostServices:
         self._layout = layout
 
     def report(self, restart: str = "") -> pb.HostReport:
-        """Begins to restart the service `restart` if it is outdated. Raises CurveError, OSError."""
-        names = self._layout.services()
+        """Begins to restart the service `restart` if it is outdated. Raises CurveError, OSError.
+
+        An export states its obstacle only when it is to restart, because that takes an RPC.
+        """
+        exports, refusal = export_services(self._layout), ""
+        names = [*self._layout.services(), *exports]
         if restart in names:
             with locked(self._layout):
                 found = self._describe(restart)
                 if found.outdated and not found.obstacle:
-                    self._restart(restart)
-        return pb.HostReport(services=map(self._describe, names))
+                    self._update_units()
+                    if restart in exports:
+                        refusal = _restart_export(restart, exports[restart])
+                    else:
+                        self._restart(restart)
+        services = {name: self._describe(name) for name in names}
+        if refusal:
+            services[restart].obstacle = refusal
+        return pb.HostReport(services=services.values())
 
     def _describe(self, name: str) -> pb.HostService:
         unit = _properties(name)
@@ -61,6 +74,8 @@ class HostServices:
             return pb.HostService(name=name, stopped=is_stopped)
         age_seconds = time.monotonic() - int(unit["ActiveEnterTimestampMonotonic"]) / 1e6
         outdated = _is_outdated(unit["MainPID"])
+        if kind_of(name) == "export":  # its unit is active only once it serves
+            return pb.HostService(name=name, outdated=outdated, ready=True)
         if name != "agent":
             ready = age_seconds >= _SETTLE_SECONDS and self._answers_probe(name)
             return pb.HostService(name=name, outdated=outdated, ready=ready)
@@ -105,10 +120,12 @@ class HostServices:
             return ""
         return f"{cause} cannot keep FUSE devices. Detach {', '.join(names) or 'them'}, or reboot."
 
-    def _restart(self, name: str) -> None:
+    def _update_units(self) -> None:
         if self._layout.record_file.exists():  # otherwise the units are the operator's own
             Services(self._layout, start=True).write_units()
         run_program("systemctl", "daemon-reload")
+
+    def _restart(self, name: str) -> None:
         holder = _properties(name)["MainPID"]
         if name != "agent" or _uses_systemd_store(holder) or not self._devices():
             run_program("systemctl", "restart", "--no-block", unit_name(name))
@@ -145,6 +162,13 @@ class HostServices:
 
     def _agent_file(self, name: str) -> Path:
         return self._layout.agent_dir / name
+
+
+def _restart_export(name: str, record_file: Path) -> str:
+    """Returns why it has left the export alone, or ""."""
+    if not (obstacle := restart_obstacle(record_file)):
+        run_program("systemctl", "try-restart", "--no-block", unit_name(name))
+    return obstacle
 
 
 def _properties(name: str) -> dict[str, str]:

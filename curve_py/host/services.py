@@ -42,7 +42,7 @@ _SYSTEM_FILES = {
 
 
 def kind_of(service: str) -> str:
-    return re.sub(r"-\d+$", "", service)
+    return re.sub(r"@.*|-\d+$", "", service)
 
 
 def unit_name(service: str) -> str:

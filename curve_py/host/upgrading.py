@@ -44,6 +44,7 @@ _LATER_KINDS = {
     "gateway": ("gateway_down", "export_path_unused"),
     "share-server": ("share_not_served",),
     "worker": (),
+    "export": (),
 }
 _LOOK_SECONDS = 1.0
 _QUIET_SECONDS = 15.0  # a shorter wait is not worth a line
@@ -69,6 +70,7 @@ class Upgrade:
     seconds: float  # that one step may wait
     note: Callable[[str], None]
     outcome: Outcome = field(default_factory=Outcome)
+    _refusals: dict[str, str] = field(default_factory=dict)  # by export, as in `restarted`
 
     def run(self) -> Outcome:
         """Raises CurveError."""
@@ -131,9 +133,10 @@ class Upgrade:
         for service in sorted(services, key=lambda each: each.name):
             called = f"{service.name} on {host}"
             is_server = kind in ("metaserver", "chunkserver")
-            if service.stopped or service.obstacle:
-                sentence = f"The {called} was not restarted. {service.obstacle}"
-                if service.obstacle and sentence not in self.outcome.left:
+            obstacle = service.obstacle or self._refusals.get(called)
+            if obstacle or (service.stopped and called not in self.outcome.restarted):
+                sentence = f"The {called} was not restarted. {obstacle}"
+                if obstacle and sentence not in self.outcome.left:
                     self.outcome.left.append(sentence)
             elif service.outdated and called in self.outcome.restarted and service.ready:
                 return f"The {called} is still outdated. Check which program its unit starts."
@@ -145,16 +148,27 @@ class Upgrade:
                     if kind == "chunkserver" and not only:
                         self._renew_stragglers()
                     return f"The {called} cannot be spared yet. {cause}"
-                self.note(f"Restarting the {called}.")
-                with contextlib.suppress(UnavailableError):  # an agent cannot report its own end
-                    self._order(host, service.name)
-                self.outcome.restarted.append(called)
-                return f"The {called} is restarting."
+                return self._restart(host, service.name, called)
             elif not service.ready:
                 return f"The {called} is not ready. See its log there: journalctl -u 'curve-*'"
             if is_server:
                 run(self.cluster.client, end_turn(_holder(host, service.name)))
         return ""
+
+    def _restart(self, host: str, service: str, called: str) -> str:
+        """Returns what the step waits for next."""
+        if kind_of(service) == "export":
+            for each in self._order(host, service).services:
+                if each.name == service and each.obstacle:
+                    self._refusals[called] = each.obstacle
+                    return f"The {called} was not restarted. {each.obstacle}"
+            self.note(f"Restarting the {called}.")
+        else:
+            self.note(f"Restarting the {called}.")
+            with contextlib.suppress(UnavailableError):  # an agent cannot report its own end
+                self._order(host, service)
+        self.outcome.restarted.append(called)
+        return f"The {called} is restarting."
 
     def _renew_stragglers(self) -> None:
         """Restarts the outdated chunkservers that hold the next one up, ahead of the order."""
@@ -222,9 +236,12 @@ class Upgrade:
             raise UnavailableError(f"The host {host} has not reported. {report.error}")
         return report
 
+    def _progress(self) -> int:
+        return len(self.outcome.restarted) + len(self._refusals)
+
     def _wait(self, step: Callable[[], str]) -> None:
         """Repeats `step` until it names nothing that it waits for."""
-        began, restart_count, told = time.monotonic(), len(self.outcome.restarted), ""
+        began, progress, told = time.monotonic(), self._progress(), ""
         while True:
             try:
                 cause = step()
@@ -234,8 +251,8 @@ class Upgrade:
                 cause = error.message
             if not cause:
                 return
-            if restart_count != len(self.outcome.restarted):
-                began, restart_count = time.monotonic(), len(self.outcome.restarted)
+            if progress != self._progress():
+                began, progress = time.monotonic(), self._progress()
             waited_seconds = time.monotonic() - began
             if waited_seconds > self.seconds:
                 raise _StuckError(

@@ -14,13 +14,40 @@ from curve_py.discovery.host_layout import Layout
 from curve_py.errors import ConfigError, CurveError, UnavailableError, UnsupportedError
 from curve_py.files import sync_folder
 from curve_py.linux.programs import run_program
+from curve_py.local.vhost_user_record import VhostUserRecord, directory_of
+from curve_py.proto.meta_pb2 import ATTACH_MODE_EXCLUSIVE
 
 _TEMPLATE = "curve-export@.service"
 _LINKS = "export-*.json"
+_ASK_SECONDS = 6.0  # long enough for an election
 
 
 def persistent_records(layout: Layout) -> list[Path]:
     return sorted(link for link in layout.settings_dir.glob(_LINKS) if link.exists())
+
+
+def export_services(layout: Layout) -> dict[str, Path]:
+    """The records of the persistent exports, by service name: export@INSTANCE."""
+    return {link.stem.replace("-", "@", 1): link.resolve() for link in persistent_records(layout)}
+
+
+def restart_obstacle(record_file: Path) -> str:
+    """Returns why a restart now could cost the guest its disk, or "".
+
+    It asks with the export's own key and metaservers, as the next process would.
+    """
+    try:
+        record = VhostUserRecord.load(record_file)
+        with record.connect(directory_of(record_file)) as cluster:
+            found = record.find_attachment(cluster.client, _ASK_SECONDS)
+        if found is None:
+            raise record.loss()
+    except (CurveError, OSError) as error:
+        return f"It could not start again. {error}"
+    volume = found[0]
+    if sum(each.mode == ATTACH_MODE_EXCLUSIVE for each in volume.attachments) > 1:
+        return f"Volume '{volume.name}' is in a live migration. Finish it, and repeat the command."
+    return ""
 
 
 def check_units_work() -> None:

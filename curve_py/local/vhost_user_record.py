@@ -7,6 +7,7 @@ attachment by its holder, which is unique and stays the same. May block.
 
 from __future__ import annotations
 
+import contextlib
 import json
 import secrets
 import shlex
@@ -14,12 +15,15 @@ import socket
 from dataclasses import asdict, dataclass, fields
 from pathlib import Path
 
+from curve_py.client import Cluster
+from curve_py.discovery.client_settings import read_client_settings
 from curve_py.discovery.directory import ClusterDirectory
+from curve_py.discovery.host_layout import Layout
 from curve_py.errors import ConfigError, FencedError, NotFoundError
 from curve_py.files import write_durably
 from curve_py.local.exports import VHOST_USER_PREFIX, Export, Exports
 from curve_py.proto import meta_pb2 as pb
-from curve_py.service.meta_client import MetaClient
+from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS, MetaClient
 from curve_py.types import VHOST_USER_EXPORT_HOLDER
 
 
@@ -49,11 +53,27 @@ class VhostUserRecord:
     def as_stopped(self) -> Export:
         return Export(self.volume, self.address, 0, self.mode, "", options=self.options)
 
-    def find_attachment(self, client: MetaClient) -> tuple[pb.Volume, pb.Attachment] | None:
+    def connect(self, directory: ClusterDirectory) -> Cluster:
+        """The metaservers may have been replaced since the export was created. A host of the same
+        cluster knows the present ones.
+        """
+        description, secret = directory.load(), Path(self.secret_file)
+        if not description.elsewhere:
+            return Cluster.connect(directory.path)
+        addresses = [each.grpc_address for each in description.metaservers]
+        with contextlib.suppress(ConfigError):
+            host = read_client_settings(Layout())
+            if host and (host.secret_file == secret or set(host.metaservers) & set(addresses)):
+                addresses = host.metaservers
+        return Cluster.connect(metaservers=addresses, secret=secret)
+
+    def find_attachment(
+        self, client: MetaClient, seconds: float = DEFAULT_TIMEOUT_SECONDS
+    ) -> tuple[pb.Volume, pb.Attachment] | None:
         """None if it has ended. Raises CurveError if the metaservers cannot tell."""
         request = pb.GetVolumeRequest(volume_id=self.volume_id)
         try:
-            volume: pb.Volume = client.call("GetVolume", request)
+            volume: pb.Volume = client.call("GetVolume", request, seconds)
         except NotFoundError:
             return None
         return next(((volume, a) for a in volume.attachments if a.holder == self.holder), None)

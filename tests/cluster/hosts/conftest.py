@@ -52,3 +52,13 @@ def hosts(new_disk, tmp_path):
             stack.callback(booted[-1].close)
             booted[-1].connect()
         yield booted
+
+
+@pytest.fixture
+def host(tmp_path):
+    """One host with systemd and without disks."""
+    if not (os.path.exists("/lib/systemd/systemd") and own_cgroup()):
+        pytest.skip("it needs systemd and a writable cgroup2 hierarchy")
+    with contextlib.closing(SystemdHost(tmp_path / "host", 1, [])) as booted:
+        booted.connect()
+        yield booted

@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-import contextlib
-import os
-
 import pytest
-from cluster.hosts.systemd_hosts import SystemdHost, own_cgroup
 from harness.wait import eventually
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
@@ -14,15 +10,6 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 SOCKET = "/run/curve-exports/vm.sock"
 EXPORT = f"volume export vm --vhost-user {SOCKET}"
 CONNECT = f"python -c 'import socket; socket.socket(socket.AF_UNIX).connect(\"{SOCKET}\")'"
-
-
-@pytest.fixture
-def host(tmp_path):
-    if not (os.path.exists("/lib/systemd/systemd") and own_cgroup()):
-        pytest.skip("it needs systemd and a writable cgroup2 hierarchy")
-    with contextlib.closing(SystemdHost(tmp_path / "host", 1, [])) as booted:
-        booted.connect()
-        yield booted
 
 
 def test_systemd_restarts_an_export_until_it_has_lost_its_volume(host):
