@@ -52,12 +52,20 @@ from node_agent.trouble_reports import TroubleReports
 PROGRAM = "curve-agent"
 _THREADS_MAX = 64
 _log = logging.getLogger(__name__)
+# holder.py acts on these flags before it starts a worker.
+_MODES = """in place of running the agent:
+  --wait                Wait until the persistent volumes are attached, and
+                        under systemd also mounted. Exit with 1 if one fails.
+  --keep DIR            Keep the devices of the agent with this directory
+                        alive while that agent is replaced."""
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """What the holder starts; returns the exit code."""
     try:
-        settings = load_settings(AgentSettings, PROGRAM, "The node agent of Curve.", arguments)
+        settings = load_settings(
+            AgentSettings, PROGRAM, "The node agent of Curve.", arguments, _MODES
+        )
         set_up_logging("agent", settings.log_level)
         settings.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         pin_mount_namespace()

@@ -170,10 +170,19 @@ Settings = TypeVar("Settings", bound=ServiceSettings)
 
 
 def load_settings(
-    cls: type[Settings], program: str, about: str, arguments: Sequence[str] | None = None
+    cls: type[Settings],
+    program: str,
+    about: str,
+    arguments: Sequence[str] | None = None,
+    epilog: str | None = None,
 ) -> Settings:
     """The settings of a service from its command line. Raises ConfigError; --help exits."""
-    parser = argparse.ArgumentParser(prog=program, description=about)
+    parser = argparse.ArgumentParser(
+        prog=program,
+        description=about,
+        epilog=epilog,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
     parser.add_argument("--config", metavar="F", type=Path, help="TOML file")
     for name, field in cls.model_fields.items():
         _add_flag(parser, name, field.annotation, field.description or "")
