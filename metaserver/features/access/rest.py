@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from fastapi import APIRouter
@@ -10,8 +10,7 @@ from fastapi import APIRouter
 from curve_py.access.key import Role
 from curve_py.service.callers import acting_for
 from metaserver.api.conditions import without_pool
-from metaserver.api.rest.permissions import RPC_OF_ROUTE, needs
-from metaserver.api.rpc import check_role
+from metaserver.api.rest.permissions import RPC_OF_ROUTE, check_route_role, needs
 from metaserver.domain.results import RefusedError
 from metaserver.features.access.records import KeyRecord
 from metaserver.service.acting_key import acting_key
@@ -33,14 +32,14 @@ class Session:
 async def get_session() -> Session:
     """The user and the key of the token, and the routes that it may use."""
     key, user = acting_key.get(), acting_for.get().rpartition(" (REST")[0]
-    allowed = sorted(route.__name__ for route, rpc in RPC_OF_ROUTE.items() if _may(key, rpc))
+    allowed = sorted(route.__name__ for route in RPC_OF_ROUTE if _may(key, route))
     if key is None:
         return Session(user, "", Role.ADMIN, "", allowed)
     return Session(user, key.name, key.role, key.pool, allowed)
 
 
-def _may(key: KeyRecord | None, method: str) -> bool:
+def _may(key: KeyRecord | None, route: Callable[..., object]) -> bool:
     try:
-        return key is None or check_role(key, method) is not without_pool or not key.pool
+        return key is None or check_route_role(key, route) is not without_pool or not key.pool
     except RefusedError:
         return False

@@ -45,7 +45,7 @@ from metaserver.adapters.repository_calls import off_loop
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.errors import Error, describe
-from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.permissions import needs, needs_cluster_admin
 from metaserver.features.backups import repositories
 from metaserver.features.backups.repositories import Access, access_to
 from metaserver.features.transfers.rest import TaskId
@@ -284,7 +284,7 @@ async def restore_backup(cluster: Cluster, credentials: Credentials, body: Resto
 
 
 @router.delete("/backups/{name}")
-@needs("AdoptBackups")  # only admins, since the cluster's credentials reach every key's backups
+@needs_cluster_admin  # the cluster's credentials reach every key's backups
 async def delete_backup(
     cluster: Cluster,
     credentials: Credentials,
@@ -304,7 +304,7 @@ async def delete_backup(
 
 
 @router.post("/volumes/import", status_code=201)
-@needs("AdoptBackups")  # only admins, since the metaserver itself fetches and parses the image
+@needs_cluster_admin  # the metaserver itself fetches and parses the image
 async def import_volume(cluster: Cluster, credentials: Credentials, body: Import) -> Volume:
     """Creates a volume from a disk image, which the task `load_id` loads while it can be used."""
     # A caller must reach neither the files nor the AWS credentials of the metaserver's host.

@@ -86,4 +86,4 @@ def test_the_pool_check_sees_every_field_that_names_a_volume(kind):
 def test_every_route_needs_an_rpc():
     routes = [route for module in feature_modules("rest") for route in module.router.routes]
     assert {route.endpoint for route in routes} == RPC_OF_ROUTE.keys()
-    assert set(RPC_OF_ROUTE.values()) <= RPCS.keys()
+    assert set(RPC_OF_ROUTE.values()) - {None} <= RPCS.keys()
