@@ -34,17 +34,23 @@ At = Annotated[str | None, _option("--at", "HH:MM", "Run every day at this time.
 Cron = Annotated[str | None, _option("--cron", "LINE", "Run at the times of this cron line.")]
 Every = Annotated[str | None, _option("--every", "T", "Run at this interval, like 15m or 1h.")]
 Zone = Annotated[
-    str | None, _option("--time-zone --timezone", "ZONE", "Like Europe/Berlin; at first UTC.")
+    str | None,
+    _option("--time-zone --timezone", "ZONE", "Like Europe/Berlin. A new policy uses UTC."),
 ]
 Keep = Annotated[
     int | None,
-    _option("--keep", "N", f"Snapshots to keep of each volume; at first {POLICY_KEEP_DEFAULT}."),
+    _option(
+        "--keep",
+        "N",
+        f"Snapshots to keep of each volume. A new policy keeps {POLICY_KEEP_DEFAULT}.",
+    ),
 ]
 BackupTo = Annotated[
     str | None, _option("--backup-to", "REPOSITORY", "Back each snapshot up to this name or URL.")
 ]
 KeepBackups = Annotated[
-    int | None, _option("--keep-backups", "N", "Backups to keep of each volume; at first --keep.")
+    int | None,
+    _option("--keep-backups", "N", "Backups to keep of each volume. The default is --keep."),
 ]
 Rate = Annotated[str | None, _option("--rate", "S", "Limit of each backup, like 50MiB/s; 0: none.")]
 Verify = Annotated[
