@@ -78,13 +78,18 @@ async def every(seconds: float, work: Callable[[], Awaitable[None]]) -> None:
     await repeat(one_pass)
 
 
-async def until(replicator: Replicator, condition: Callable[[], bool], seconds: float) -> bool:
+async def until(
+    replicator: Replicator,
+    condition: Callable[[], bool],
+    seconds: float,
+    look_seconds: float = _LOOK_SECONDS,
+) -> bool:
     """Whether the condition came to hold in time. Raises CurveError if the leadership ends."""
     deadline = clock.monotonic() + seconds
     while not condition():
         if clock.monotonic() >= deadline:
             return False
-        await asyncio.sleep(_LOOK_SECONDS)
+        await asyncio.sleep(look_seconds)
         replicator.require_leader()
     return True
 

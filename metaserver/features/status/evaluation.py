@@ -33,6 +33,7 @@ from metaserver.service.health import DOWN_AFTER_SECONDS
 from metaserver.service.passes import until
 
 _log = logging.getLogger(__name__)
+_LOOK_SECONDS = 0.2  # each look visits all stores, and every open dashboard keeps asking
 
 
 class _OwnClient(AsyncMetaClient):
@@ -84,7 +85,12 @@ class HealthCalls(Calls):
         self._replicator.require_leader()
         since = self._meta.health.live().now if is_requested else -math.inf
         async with asyncio.timeout(HEALTH_SECONDS - 1):
-            await until(self._replicator, lambda: self._has_evidence(since), DOWN_AFTER_SECONDS + 1)
+            await until(
+                self._replicator,
+                lambda: self._has_evidence(since),
+                DOWN_AFTER_SECONDS + 1,
+                _LOOK_SECONDS,
+            )
             async with _OwnClient(self._grpc_address, self._credential, self._servicer()) as client:
                 operation = health.survey(HEALTH_SECONDS, waits_for_elections=is_requested)
                 survey = await run_async(client, operation)
