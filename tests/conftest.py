@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import ctypes
+import gc
 import os
 import shutil
 import subprocess
 
 import pytest
 from hypothesis import HealthCheck, settings
+
+gc.set_threshold(50_000)  # with the default, collections take about a tenth of the time
 
 pytest.register_assert_rewrite("harness")
 pytest_plugins = ["harness.shared_cluster"]

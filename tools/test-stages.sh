@@ -226,7 +226,7 @@ run_pytest() {
 
 # Ubuntu has Chromium only as a snap. There the dashboard's tests use a browser in PATH.
 install_chromium() {
-  if grep -qx ID=debian /etc/os-release; then tools/install-deps chromium; fi
+  if grep -qx ID=debian /etc/os-release; then tools/install-deps chromium-headless-shell; fi
 }
 
 # The programs that the tests in the given folders need, beyond those of the short stages.

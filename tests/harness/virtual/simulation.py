@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import gc
 import os
 import random
 import sys
@@ -35,14 +34,11 @@ def simulation(seed=SEED):
         known_metaservers.known_metaservers.cache_clear()
         patch.setattr(sys, "argv", ["test"])  # events name the program that caused them
         patch.setattr(os, "fsync", lambda _: None)
-        thresholds = gc.get_threshold()
-        gc.set_threshold(50_000)  # with the default, collections take 8 % of the time
         random.seed(seed)
         try:
             yield
         finally:
             random.seed()
-            gc.set_threshold(*thresholds)
             known_metaservers.known_metaservers.cache_clear()
 
 
