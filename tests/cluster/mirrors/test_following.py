@@ -8,7 +8,7 @@ from harness.mirror_sites import MIB, Site, set_up, stored, sync
 from harness.wait import eventually
 
 from curve_py.backup.keys import create_key_file
-from curve_py.errors import ConflictError, NotFoundError
+from curve_py.errors import ConflictError, NoSpaceError, NotFoundError
 from curve_py.proto.mirror_pb2 import MirrorRequest
 
 
@@ -198,7 +198,6 @@ def test_a_policy_needs_its_like_in_the_other_cluster(sites, url):
         site.client.policies().delete("gold")
 
 
-@pytest.mark.long
 def test_a_forced_promotion_takes_the_newest_round_that_is_intact(sites, url):
     a, b = sites
     set_up(a, b, url, {"v": "2MiB", "w": "2MiB"})
@@ -267,6 +266,25 @@ def test_a_full_round_writes_only_what_differs(sites, url):
             changed = new.block_status(0, MIB, changed_since=old.attachment.volume_id)
     assert int.from_bytes(changed, "little") == 0xFFFF << 16
     assert b.shown("m") == content(a)
+
+
+def test_a_stalled_mirror_frees_its_snapshot_when_the_pool_fills(url, tmp_path):
+    with Site(tmp_path / "a", store_size="128MiB") as a:
+        [store] = a.client.chunkservers()
+        size = store.capacity_bytes * 55 // 100 // MIB * MIB  # it does not fit twice
+        a.volumes.create("v", size)
+        a.write("v", size=size)
+        a.mirrors.enable("v", url, name="m", every="1d")
+        a.mirrors.sync("m")
+        folder(url).rename(tmp_path / "away")
+        wake(a)
+        reaches(a, "failing")
+        assert list(a.snapshots.list())
+        with a.volumes.open("v") as volume:
+            for at in range(0, size, MIB):
+                eventually(lambda at=at: volume.write(at, b"x" * MIB), retry_on=NoSpaceError)
+        eventually(lambda: not list(a.snapshots.list()))
+        assert a.read("v").count(b"x") == size
 
 
 @pytest.mark.long
