@@ -264,7 +264,7 @@ def test_an_upgrade_from_the_last_release(
     workload.check_all()
 
 
-@pytest.mark.parametrize("is_released", [False, True])
+@pytest.mark.parametrize("is_released", [False, pytest.param(True, marks=pytest.mark.long)])
 def test_on_a_kernel_that_cannot_resend_the_new_agent_waits_for_a_drain(
     node: PodNode, workload: Workload, released: list[str], is_released: bool
 ) -> None:

@@ -297,6 +297,7 @@ def test_wrong_credentials_and_places(cluster, client, model, minio, url, monkey
     assert "backup_failed" not in findings(client)
 
 
+@pytest.mark.long
 def test_listings_of_more_than_1000_objects(client, model, url):
     back_up(client, filled(model, "many", MIB), url)
     model.snapshot("many@b")

@@ -213,7 +213,9 @@ def volumes_left(cluster: RunningCluster) -> list[str]:
 
 @needs_fio
 @pytest.mark.usefixtures("programs")
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
+@pytest.mark.parametrize(
+    "number", [signal.SIGTERM, pytest.param(signal.SIGHUP, marks=pytest.mark.long)]
+)
 def test_a_signal_in_mid_run_leaves_nothing(
     cluster: RunningCluster, tmp_path: Path, number: signal.Signals
 ) -> None:

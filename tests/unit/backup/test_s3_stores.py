@@ -74,7 +74,9 @@ def new_bucket(server, kind):
     return bucket
 
 
-@pytest.mark.parametrize("kind", ["plain", "versioned", "locked"])
+@pytest.mark.parametrize(
+    "kind", ["plain", pytest.param("versioned", marks=pytest.mark.long), "locked"]
+)
 def test_a_chain_is_written_verified_and_deleted_in_any_order(server, kind):
     history = History(backup_target(server.url(f"{new_bucket(server, kind)}/a prefix")).url)
     places = [*range(40), *range(FAR - 10, FAR + 10)]
@@ -117,17 +119,37 @@ def test_damage_is_found_and_not_inherited(server):
     history.check(snapshot)
 
 
+def shorten_pages(objects):
+    objects._client.meta.events.register(
+        "provide-client-params.s3.ListObjectsV2", lambda params, **_: params.update(MaxKeys=2)
+    )
+
+
 def test_an_object_is_written_once_and_listings_have_pages(server):
     objects = Repository(server.url(server.new_bucket()), create=True).objects
     objects.put("once", b"first", replace=False)
     objects.put("once", b"second", replace=False)
     assert objects.get("once") == b"first"
-    objects._client.meta.events.register(
-        "provide-client-params.s3.ListObjectsV2", lambda params, **_: params.update(MaxKeys=2)
-    )
+    shorten_pages(objects)
     for key in (keys := [f"many/{number}/x" for number in range(5)]):
         objects.put(key, b"")
     assert sorted(objects.keys("many/")) == keys
+
+
+def test_a_deletion_spans_several_pages_and_batches(minio, monkeypatch):
+    monkeypatch.setattr("curve_py.backup.repository.BATCH_KEYS_MAX", 8)
+    history = History(minio.url(minio.new_bucket()))
+    history.back_up(history.snapshot([0]))
+    history.back_up(second := history.snapshot())
+    repository = history.repository
+    first = repository.find("disk@s1")
+    for number in range(18):  # a listing that ended among these would miss the second backup
+        repository.objects.put(first.key(f"x{number}"), b"")
+    shorten_pages(repository.objects)
+    assert [each.name for each in repository.backups()] == ["disk@s1", "disk@s2"]
+    repository.delete(repository.backups("disk@s1"))
+    history.check(second)
+    assert not list(repository.objects.keys(first.key("")))
 
 
 def test_requests_that_another_process_has_signed(server, monkeypatch):
@@ -144,6 +166,26 @@ def test_requests_that_another_process_has_signed(server, monkeypatch):
     assert list(objects.keys("metadata/")) == ["metadata/a@b"]
     objects.delete("metadata/a@b")
     assert not list(objects.keys("metadata/"))
+
+
+def test_a_signed_listing_continues_after_a_short_page(server):
+    def leader(method, request):
+        if method == "GetRepository":
+            return NamedRepository(url=direct.url, has_credentials=True)
+        tokens.add(request.continuation)
+        url = direct.objects.signed_url(
+            request.action, request.key, request.continuation, request.after
+        )
+        return SignedRequest(url=url)
+
+    direct, tokens = Repository(server.url(f"{server.new_bucket()}/a prefix"), create=True), set()
+    shorten_pages(direct.objects)
+    for key in (keys := [f"data/v/{number}@x" for number in range(5)]):
+        direct.objects.put(key, b"")
+    objects = Repository(bind("name", leader)).objects
+    assert list(objects.keys("data/")) == keys
+    assert len(tokens) == 3
+    assert list(objects.keys("data/", after=keys[1])) == keys[2:]
 
 
 def test_a_private_authority_must_be_named(seaweed, monkeypatch):
