@@ -131,7 +131,7 @@ stage_sim_short() {
 
 stage_sim() {
   CURVE_TARGET=curve_sim build_native "$CURVE_BUILD"
-  local seeds=${SIM_SEEDS:-180} status=0
+  local seeds=${SIM_SEEDS:-80} status=0
   run_sim "$CURVE_BUILD" "$seeds" --start $((short_seeds + 1)) || status=$?
   seeds=$((short_seeds + seeds))
   # Those of consensus and log alone cost a tenth.

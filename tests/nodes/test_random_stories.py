@@ -8,7 +8,8 @@ from nodes.plots import play, random_plot
 pytestmark = pytest.mark.timeout(3600)
 
 
-@pytest.mark.parametrize("seed", [pytest.param(1, marks=pytest.mark.long), 3])
+@pytest.mark.long
+@pytest.mark.parametrize("seed", [1, 3])
 def test_the_cluster_comes_through_two_events(seed, tmp_path):
     play(random_plot(seed, length=2), tmp_path, seed)
 

@@ -6,7 +6,7 @@ import re
 import pytest
 from cluster.hosts.systemd_hosts import VERIFIED_IO
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 SERVICES = {"metaserver": "metaserver", "chunkserver-1": "chunkserver@1", "agent": "agent"}
 # A security update does the same. The host's root is an overlay, so only it sees the change.
 REPLACE_LIBRARY = "f=$(readlink -f /usr/lib/*/liburing.so.2) && cp $f $f.new && mv $f.new $f"
@@ -49,7 +49,6 @@ def test_only_the_services_with_a_replaced_library_restart_and_io_goes_on(hosts)
     assert two.curve("upgrade") == {"restarted": [], "left": []}
 
 
-@pytest.mark.long
 def test_exports_restart_one_at_a_time_and_only_if_their_guests_keep_their_disks(host):
     host.run("mkdir /var/lib/disk && curve init --disk /var/lib/disk --size 256MiB")
     host.run("curve pool create default --replicas 1")
