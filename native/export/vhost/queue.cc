@@ -62,10 +62,11 @@ Fault Queue::start() {
     next_available_ = next_used_ + heads->size();
     to_repeat_.assign(heads->begin(), heads->end());
   }
-  // Answers come in any order, so the used index alone would repeat requests that have ended.
+  // Answers come in any order, so the used index alone would repeat requests that have ended. A
+  // write of the dead server may also still be on its way, because nothing has fenced that server.
   const bool had_open = ring_.has_open_note(next_used_) || ring_.has_open_note(next_used_ + 1);
   if (had_open && to_repeat_.empty() && !CURVE_MUTANT("r22_guesses_the_open_requests"))
-    return "the guest has migrated while its export was down, and must be restarted";
+    return "the guest has migrated while its export was down; unexport the volume on the old host";
   // A predecessor may have died between an answer and its mark or its interrupt.
   ring_.mark_all_used();
   owes_interrupt_ = running_ = true;
@@ -106,6 +107,8 @@ bool Queue::take(uint16_t head) {
   is_inflight_[head] = true;
   ++inflight_;
   record_.taken(head);
+  if (inflight_ == 1 && !CURVE_MUTANT("r22_unanswered_write_leaves_no_note"))
+    ring_.note_open(next_used_);
   disk_.start(*this);
   return true;
 }

@@ -226,6 +226,16 @@ TEST_F(Vhost, AGuestThatLeftADeadServerRepeatsNoEndedWrite) {
   }
 }
 
+TEST_F(Vhost, AGuestThatLeftADeadServerDoesNotRaceWithItsLastWrite) {
+  start();
+  hold(write(0, sector_of('a')));
+  kill();
+  area = {};
+  start();
+  EXPECT_EQ(server->stats().writes, 0u);
+  EXPECT_EQ(server->stats().faults, 1u);
+}
+
 TEST_F(Vhost, AGuestMayLeaveADeadServerThatHadAnsweredEverything) {
   start();
   hold(write(0, sector_of('a')));
