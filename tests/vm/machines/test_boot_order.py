@@ -16,6 +16,8 @@ from harness.cluster import RunningCluster
 from harness.image_server import qemu_img
 from harness.nodes.agent import Node, shell
 from harness.paths import ROOT
+from harness.wait import eventually
+from vm.machines.machine import SECONDS
 
 pytestmark = pytest.mark.timeout(3000, method="signal")
 
@@ -47,10 +49,11 @@ USERS = ("libvirt-guests.service", "libvirtd.service", "docker.service", "contai
 # With live-restore, Docker itself stops no container at shutdown.
 DOCKER = '{"bridge": "none", "iptables": false, "ip6tables": false, "live-restore": true}'
 DOMAIN = """<domain type='qemu'>
-<name>vm1</name><uuid>5b1f0c52-7d0e-4c61-9a55-0e3f6a1d2b47</uuid><memory unit='MiB'>16</memory>
+<name>vm{number}</name><uuid>5b1f0c52-7d0e-4c61-9a55-0e3f6a1d2b4{number}</uuid>
+<memory unit='MiB'>16</memory>{memory}
 <os><type arch='x86_64' machine='pc'>hvm</type></os><features><acpi/></features>
 <devices><emulator>/usr/bin/qemu-system-x86_64</emulator>
-{}<controller type='usb' model='none'/><memballoon model='none'/></devices>
+{disk}<controller type='usb' model='none'/><memballoon model='none'/></devices>
 </domain>"""
 # It would start on an empty directory too, and needs its volume for a while after SIGTERM.
 DATABASE = """#!/busybox sh
@@ -102,12 +105,15 @@ def files(cluster, tmp_path):
         # Only the order protects the guests, and not the agent's patience.
         "etc/curve/agent.toml": 'stop_seconds = 0\ndirectory = "/var/lib/curve-agent"\n'
         f'secret_file = "/etc/curve/secret"\nmetaservers = ["{servers[0]["grpc_address"]}"]',
+        "etc/curve/client.toml": f'metaservers = ["{servers[0]["grpc_address"]}"]',
         "etc/systemd/system/test-network.service": NETWORK,
         LIMIT: "[Service]\nTimeoutStartSec=10min",
         "etc/docker/daemon.json": DOCKER,
         "etc/containers/containers.conf": '[containers]\nnetns = "none"',
         "etc/libvirt/qemu/vm1.xml": DOMAIN.format(
-            from_guide("virtual-machines.md", "(<disk type='block'.*?</disk>)")
+            number=1,
+            memory="",
+            disk=from_guide("virtual-machines.md", "(<disk type='block'.*?</disk>)"),
         ),
         "root/db.container": from_guide("boot-order.md", "```ini\n(.*?)```"),
         "root/database": DATABASE,
@@ -141,6 +147,9 @@ def files(cluster, tmp_path):
         shutil.copytree(node.directory / "persistent", root / "var/lib/curve-agent/persistent")
         for name in ("vm1", "db"):
             node.agent.detach(volume_name=name)
+        connected.volumes().create("vm2", 16 << 20, sector_size=512)
+        with connected.volumes().open("vm2") as volume:
+            volume.write(0, (root / "root/guest").read_bytes())
     return root
 
 
@@ -164,6 +173,7 @@ def test_guests_and_containers_start_after_their_volumes_and_stop_before(cluster
     host.run(from_guide("boot-order.md", "    (docker run.*?)\n"))
     check_log(host, "docker", "started")
     check_upgrade(host)
+    start_guest_on_export(cluster, host)
     host.run(f"! {SECTOR_IS_WRITTEN.format(2)}")
     # The next boot does not reach the cluster.
     host.run(f"systemctl disable --no-reload test-network && sed -i s/10min/20/ /{LIMIT}")
@@ -196,6 +206,20 @@ def check_upgrade(host):
     check_log(host, "docker", "started")
 
 
+def has_copied_itself(cluster, name, sector):
+    with cluster.connect() as connected, connected.volumes().open(name, "read_only") as volume:
+        return volume.read(512 * sector, 512) == volume.read(0, 512)
+
+
+def start_guest_on_export(cluster, host):
+    said = host.run("curve volume export vm2 --vhost-user /run/curve-exports/vm2.sock --persist")
+    memory, disk = re.search("(<memoryBacking>.*?)(<disk.*</disk>)", said, re.DOTALL).groups()
+    domain = DOMAIN.format(number=2, memory=memory, disk=disk)
+    host.run(f'echo "{domain}" >/root/vm2.xml && virsh define /root/vm2.xml && virsh start vm2')
+    eventually(lambda: has_copied_itself(cluster, "vm2", 1), seconds=SECONDS, pause_seconds=5)
+    host.run("systemctl restart 'curve-export@*'")
+
+
 def check_shutdown(cluster, host):
     check_order(
         host.run("journalctl -b -1 -o cat _PID=1"),
@@ -203,9 +227,8 @@ def check_shutdown(cluster, host):
         [f"Unmounting {MOUNT}", f"Unmounted {MOUNT}"],
         ["Stopping curve-agent"],
     )
-    with cluster.connect() as connected, connected.volumes().open("vm1") as volume:
-        sectors = volume.read(0, 4096)
-    assert sectors[1024:1536] == sectors[:512]
+    assert has_copied_itself(cluster, "vm1", 2)
+    assert has_copied_itself(cluster, "vm2", 2)
 
 
 def check_time_limit(host):
