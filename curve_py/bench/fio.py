@@ -103,7 +103,8 @@ def run(
     Raises CurveError: fio cannot be started, ends with an error, saw an I/O error, hangs.
     """
     command = _prepare(fio, job, size_bytes, seconds, directory)
-    limit = (seconds or size_bytes / 1024**2) + _SPARE_SECONDS
+    total = job.options.get("io_size", "")
+    limit = (seconds or (int(total) if total.isdigit() else size_bytes) / 1024**2) + _SPARE_SECONDS
     done = run_program(command, limit, started, cwd=directory, env=os.environ | fio.environment)
     if done.returncode != 0:
         raise _ended(done.returncode, done.stdout, done.stderr)

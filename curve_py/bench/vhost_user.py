@@ -59,15 +59,17 @@ def measure(observer: Observer, runs: int, seconds: float) -> list[Figure]:
             observer.note(title := f"4k {load}, depth {_DEPTH}")
             system.wait_drained()
             sides = {
-                path: _qemu_side(program, images[path], load == "writes", seconds)
+                path: _qemu_side(program, images[path], load == "writes")
                 if path in images
-                else _engine_side(system, load == "writes", seconds)
+                else _engine_side(system, load == "writes")
                 for path in paths
             }
+            # The WAL absorbs the first writes of a run, so all paths get the same number.
+            count = max(_WARM_REQUESTS, int(sides[_OWN](_WARM_REQUESTS) * seconds))
             rates: dict[str, list[float]] = {path: [] for path in paths}
             for path in paths * runs:
                 system.wait_drained()
-                rates[path].append(sides[path]())
+                rates[path].append(sides[path](count))
             for base in paths[1:]:
                 name = f"{load}_to_{base}"
                 target = Target(name, f"{title}, beside {base}", "x", *limits[base], at_most=False)
@@ -110,27 +112,26 @@ def _volumes(directory: ClusterDirectory, paths: list[str]) -> Iterator[dict[str
         exports.stop_all()
 
 
-def _qemu_side(program: Path, image: str, writes: bool, seconds: float) -> Callable[[], float]:
-    """qemu-img takes a number of requests, which a first short run derives from `seconds`."""
+def _qemu_side(program: Path, image: str, writes: bool) -> Callable[[int], float]:
     command = [str(program), "bench", "-t", "none", "-s", "4096", "-S", str(_STEP_BYTES)]
     command += ["-d", str(_DEPTH), *(["-w", "--pattern=165"] if writes else [])]
 
     def rate(count: int) -> float:
-        said = output_of([*command, "-c", str(count), "--image-opts", image], 300 + 10 * seconds)
+        said = output_of([*command, "-c", str(count), "--image-opts", image], 300 + count / 500)
         if (found := re.search(r"completed in ([0-9.]+) seconds", said)) is None:
             raise InternalError(f"The output of qemu-img cannot be read: {said!r}.")
         return count / float(found[1])
 
-    count = max(_DEPTH, int(rate(_WARM_REQUESTS) * seconds))
-    return lambda: rate(count)
+    return rate
 
 
-def _engine_side(system: CurveSystem, writes: bool, seconds: float) -> Callable[[], float]:
+def _engine_side(system: CurveSystem, writes: bool) -> Callable[[int], float]:
     pattern = "randwrite" if writes else "randread"
-    job = Job(pattern, options={"rw": pattern, "bs": "4k", "iodepth": str(_DEPTH)})
+    options = {"rw": pattern, "bs": "4k", "iodepth": str(_DEPTH)}
 
-    def rate() -> float:
+    def rate(count: int) -> float:
+        job = Job(pattern, options=options | {"io_size": str(count * 4096)})
         with system.reach([_ENGINE], "") as reached:
-            return fio.run(reached, job, _VOLUME_BYTES, seconds, system.directory).measures["iops"]
+            return fio.run(reached, job, _VOLUME_BYTES, 0, system.directory).measures["iops"]
 
     return rate
