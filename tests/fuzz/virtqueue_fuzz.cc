@@ -77,7 +77,7 @@ class World {
       case 2:
         return overwrite(memory_, kMarginBytes, kEnd);
       case 3:
-        return overwrite(area_, 0, kAreaBytes);
+        return overwrite(area_, 0, kUsedAreaBytes);
       case 4:
         return device_.end_one(input_.byte());
       case 5:
@@ -89,7 +89,7 @@ class World {
   }
 
  private:
-  static constexpr uint64_t kAreaBytes = 576;
+  static constexpr uint64_t kAreaBytes = 16448, kUsedAreaBytes = 576;
 
   static void must(const Outcome& outcome) { assert(outcome.ok()); }
 

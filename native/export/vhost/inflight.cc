@@ -14,8 +14,16 @@ namespace {
 constexpr uint16_t kRecordVersion = 1;
 constexpr uint64_t kRecordAlignmentBytes = 64;
 
+// A driver may choose a larger ring than the front end has announced, as SeaBIOS does. This is the
+// largest that QEMU accepts.
+constexpr uint32_t kEntriesMin = 1024;
+
+uint32_t entry_count(const InflightLayout& layout) {
+  return std::max<uint32_t>(layout.ring_size, kEntriesMin);
+}
+
 uint64_t record_bytes(const InflightLayout& layout) {
-  const uint64_t bytes = sizeof(InflightHeader) + layout.ring_size * sizeof(InflightEntry);
+  const uint64_t bytes = sizeof(InflightHeader) + entry_count(layout) * sizeof(InflightEntry);
   return (bytes + kRecordAlignmentBytes - 1) / kRecordAlignmentBytes * kRecordAlignmentBytes;
 }
 
@@ -91,7 +99,7 @@ Outcome InflightArea::adopt(const InflightLayout& layout, int fd) {
 
 std::optional<InflightRecord> InflightArea::record(uint32_t queue, uint32_t ring_size) const {
   if (memory_.bytes().empty()) return InflightRecord{};
-  if (queue >= layout_.queue_count || ring_size > layout_.ring_size) return std::nullopt;
+  if (queue >= layout_.queue_count || ring_size > entry_count(layout_)) return std::nullopt;
   auto* header = reinterpret_cast<InflightHeader*>(&memory_.bytes()[queue * record_bytes(layout_)]);
   return InflightRecord(header, {reinterpret_cast<InflightEntry*>(header + 1), ring_size});
 }

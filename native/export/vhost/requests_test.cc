@@ -173,7 +173,7 @@ TEST_F(Vhost, ABadRingStopsOnlyItsQueueUntilAReset) {
 
 TEST_F(Vhost, ARingMustHaveAUsableSize) {
   start();
-  for (uint32_t size : {0, 48, 128, 65536}) {  // the in-flight area is for 64
+  for (uint32_t size : {0, 48, 2048, 65536}) {  // the in-flight area is for 1024
     Driver bad(memory, 1, size);
     front->start(bad);
     EXPECT_EQ(take_count(bad.error), 1u) << size;

@@ -201,6 +201,15 @@ TEST_F(Vhost, ADeathWithinAnAnswerNeitherLosesNorRepeatsIt) {
   }
 }
 
+TEST_F(Vhost, ARingMayBeLargerThanTheFrontEndHasAnnounced) {
+  layout.ring_size = 16;
+  start();
+  const Parts open = hold(read(0));
+  kill();
+  start();
+  EXPECT_EQ(status(open), kOk);
+}
+
 TEST_F(Vhost, ADeathRightAfterAMigrationLosesNoRequest) {
   driver.available_index() = driver.used_index() = 1000;
   start();
