@@ -37,13 +37,18 @@ UBLK_MEMORY_MIB = 1280  # for two agents with two threads each
 NAMESPACE_BYTES = 256 << 20
 # QEMU 7.2 can corrupt EFLAGS in this instruction, and the kernel then panics in its slab allocator.
 WITHOUT_CMPXCHG16B = ("-global", "x86_64-cpu.cx16=off")
+# With random addresses, QEMU would translate the libraries anew for each process. The defences
+# against speculation and a fifth level of page tables are costly to emulate too.
+QUICK_KERNEL = "norandmaps mitigations=off no5lvl init_on_alloc=0"
 
 
 def command(
     kernel: Path, initramfs: Path, script: Path, disk: Path, memory_mib: int = MEMORY_MIB
 ) -> list[str]:
     # The kernel's check of the timer fails on a busy host.
-    parameters = f"no_timer_check curve.python={sys.executable} curve.script={script}"
+    parameters = (
+        f"no_timer_check {QUICK_KERNEL} curve.python={sys.executable} curve.script={script}"
+    )
     # fmt: off
     return [
         "qemu-system-x86_64", "-accel", "tcg,thread=multi", "-cpu", "max", "-machine", "pc",
