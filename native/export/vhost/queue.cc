@@ -93,7 +93,8 @@ Queue::Awaits Queue::serve() {
     fault_ = "more requests are available than the ring holds";
     return Awaits::kFrontEnd;
   }
-  for (; next_available_ != end; ++next_available_) {
+  for (uint32_t taken = 0; next_available_ != end; ++next_available_) {
+    if (++taken > kBatchRequests) return Awaits::kNothing;
     if (!disk_.admits()) return Awaits::kDisk;
     if (!take(ring_.head_at(next_available_))) return Awaits::kFrontEnd;
   }

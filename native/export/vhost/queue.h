@@ -14,6 +14,10 @@
 
 namespace curve::exports::vhost {
 
+// A turn takes so many requests from a queue, and an interrupt follows so many answers. With larger
+// batches, the guest, this thread and the store mostly wait for each other.
+inline constexpr uint32_t kBatchRequests = 8;
+
 // What one front end has shared with all its queues.
 struct Guest {
   uint64_t features = 0;
@@ -41,7 +45,7 @@ class Queue final : Requester {
 
   // Starts the queue if necessary, and repeats a predecessor's requests. False while some are left.
   bool recover();
-  // Recovers, and then takes at most one ring of new requests.
+  // Recovers, and then takes at most one batch of new requests.
   Awaits serve();
   // The queue must be idle. Returns the index of the first request that was not taken.
   uint16_t stop();

@@ -1,6 +1,6 @@
 // Runs the queues of one front end on the loop. It decides when a queue takes requests, and owns
 // the eventfds: the guest's *kick* announces requests, and the server's *call* is an interrupt.
-// All answers of one turn share one call per queue.
+// The answers of one batch share one call per queue.
 //
 // Invariant (R22): a bad ring stops only its own queue. Queue indexes are below kQueuesMax.
 // Thread: the loop's; never blocks.
@@ -60,6 +60,7 @@ class QueueSet {
   const std::function<void()> retry_;
   std::deque<Slot> slots_;  // by index
   size_t first_served_ = 0;
+  uint32_t answers_ = 0;  // since the last interrupts
   bool awaits_disk_ = false;
   io::Timer again_;
   io::TurnHook hook_;
