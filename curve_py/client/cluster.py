@@ -169,16 +169,18 @@ class Cluster(Connection):
         quota: int | str | None = None,
         overcommit: float | str | None = None,
         trash_time: int | str | None = None,
+        locality: str | None = None,
     ) -> PoolInfo:
         """Creates a pool on the chunkservers that are up. No two replicas of a copyset share a
         `failure_domain`, which is "zone", "server" or "chunkserver". The default is the widest one
         that the cluster allows. A `copyset_count` of None is chosen from the number of disks. The
         pool grows by itself if the count is None or 64, unless `auto_grow` says otherwise.
-        `update_pool` explains the other settings.
+        A pool on several hosts has `locality` by default. `update_pool` explains the other
+        settings.
         """
         settings = pool_settings(disk_class, quota, overcommit, trash_time)
         operation = pool_operations.create_pool(
-            name, replica_count, copyset_count, failure_domain, auto_grow, settings
+            name, replica_count, copyset_count, failure_domain, auto_grow, settings, locality
         )
         return run(self.client, operation)
 
@@ -193,17 +195,19 @@ class Cluster(Connection):
         replica_count: int | None = None,
         failure_domain: str = "",
         accept_risk: bool = False,
+        locality: str | None = None,
     ) -> PoolInfo:
         """Changes a pool's settings. None keeps a setting, and 0 or "none" removes it.
         `quota` limits the sum of the volumes' sizes, and `overcommit` limits it to this multiple of
         the pool's capacity. Deleted volumes are kept for `trash_time`: seconds, or a text like
         "7d". After a change of `disk_class`, `replica_count` or `failure_domain`, the replicas
         follow in the background. Fewer than three replicas, or a narrower failure domain, need
-        `accept_risk`.
+        `accept_risk`. With a `locality` of "zone" or "host" instead of "off", the replicas that are
+        nearest to the clients serve them.
         """
         settings = pool_settings(disk_class, quota, overcommit, trash_time)
         update = pool_operations.update_pool(
-            name, settings, replica_count, failure_domain, accept_risk
+            name, settings, replica_count, failure_domain, accept_risk, locality
         )
         return run(self.client, update)
 

@@ -52,20 +52,22 @@ class GetActivityRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_ids: _Optional[_Iterable[int]] = ..., limit: _Optional[int] = ...) -> None: ...
 
 class IoRates(_message.Message):
-    __slots__ = ("read_iops", "write_iops", "read_bytes_per_second", "write_bytes_per_second", "read_latency_us", "write_latency_us")
+    __slots__ = ("read_iops", "write_iops", "read_bytes_per_second", "write_bytes_per_second", "read_latency_us", "write_latency_us", "near_percent")
     READ_IOPS_FIELD_NUMBER: _ClassVar[int]
     WRITE_IOPS_FIELD_NUMBER: _ClassVar[int]
     READ_BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
     WRITE_BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
     READ_LATENCY_US_FIELD_NUMBER: _ClassVar[int]
     WRITE_LATENCY_US_FIELD_NUMBER: _ClassVar[int]
+    NEAR_PERCENT_FIELD_NUMBER: _ClassVar[int]
     read_iops: float
     write_iops: float
     read_bytes_per_second: float
     write_bytes_per_second: float
     read_latency_us: float
     write_latency_us: float
-    def __init__(self, read_iops: _Optional[float] = ..., write_iops: _Optional[float] = ..., read_bytes_per_second: _Optional[float] = ..., write_bytes_per_second: _Optional[float] = ..., read_latency_us: _Optional[float] = ..., write_latency_us: _Optional[float] = ...) -> None: ...
+    near_percent: float
+    def __init__(self, read_iops: _Optional[float] = ..., write_iops: _Optional[float] = ..., read_bytes_per_second: _Optional[float] = ..., write_bytes_per_second: _Optional[float] = ..., read_latency_us: _Optional[float] = ..., write_latency_us: _Optional[float] = ..., near_percent: _Optional[float] = ...) -> None: ...
 
 class VolumeActivity(_message.Message):
     __slots__ = ("volume_id", "name", "rates")

@@ -713,7 +713,7 @@ class ListChunkserversResponse(_message.Message):
     def __init__(self, chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ...) -> None: ...
 
 class Pool(_message.Message):
-    __slots__ = ("id", "name", "copyset_count", "replica_count", "state", "created_at_ms", "volume_count", "store_ids", "failure_domain", "copysets_sharing_server", "copysets_sharing_zone", "shared_servers", "shared_zones", "server_count", "zone_count", "auto_grow", "copysets_forming", "advised_copyset_count", "settings", "provisioned_bytes", "capacity_bytes", "provisionable_bytes", "trash_count", "trash_bytes", "replicas_misplaced", "replicas_fewest", "replicas_most")
+    __slots__ = ("id", "name", "copyset_count", "replica_count", "state", "created_at_ms", "volume_count", "store_ids", "failure_domain", "copysets_sharing_server", "copysets_sharing_zone", "shared_servers", "shared_zones", "server_count", "zone_count", "auto_grow", "copysets_forming", "advised_copyset_count", "settings", "provisioned_bytes", "capacity_bytes", "provisionable_bytes", "trash_count", "trash_bytes", "replicas_misplaced", "replicas_fewest", "replicas_most", "locality")
     ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     COPYSET_COUNT_FIELD_NUMBER: _ClassVar[int]
@@ -741,6 +741,7 @@ class Pool(_message.Message):
     REPLICAS_MISPLACED_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FEWEST_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_MOST_FIELD_NUMBER: _ClassVar[int]
+    LOCALITY_FIELD_NUMBER: _ClassVar[int]
     id: int
     name: str
     copyset_count: int
@@ -768,7 +769,8 @@ class Pool(_message.Message):
     replicas_misplaced: int
     replicas_fewest: int
     replicas_most: int
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., copyset_count: _Optional[int] = ..., replica_count: _Optional[int] = ..., state: _Optional[_Union[PoolState, str]] = ..., created_at_ms: _Optional[int] = ..., volume_count: _Optional[int] = ..., store_ids: _Optional[_Iterable[bytes]] = ..., failure_domain: _Optional[str] = ..., copysets_sharing_server: _Optional[int] = ..., copysets_sharing_zone: _Optional[int] = ..., shared_servers: _Optional[_Iterable[str]] = ..., shared_zones: _Optional[_Iterable[str]] = ..., server_count: _Optional[int] = ..., zone_count: _Optional[int] = ..., auto_grow: _Optional[bool] = ..., copysets_forming: _Optional[int] = ..., advised_copyset_count: _Optional[int] = ..., settings: _Optional[_Union[PoolSettings, _Mapping]] = ..., provisioned_bytes: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., provisionable_bytes: _Optional[int] = ..., trash_count: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., replicas_misplaced: _Optional[int] = ..., replicas_fewest: _Optional[int] = ..., replicas_most: _Optional[int] = ...) -> None: ...
+    locality: str
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., copyset_count: _Optional[int] = ..., replica_count: _Optional[int] = ..., state: _Optional[_Union[PoolState, str]] = ..., created_at_ms: _Optional[int] = ..., volume_count: _Optional[int] = ..., store_ids: _Optional[_Iterable[bytes]] = ..., failure_domain: _Optional[str] = ..., copysets_sharing_server: _Optional[int] = ..., copysets_sharing_zone: _Optional[int] = ..., shared_servers: _Optional[_Iterable[str]] = ..., shared_zones: _Optional[_Iterable[str]] = ..., server_count: _Optional[int] = ..., zone_count: _Optional[int] = ..., auto_grow: _Optional[bool] = ..., copysets_forming: _Optional[int] = ..., advised_copyset_count: _Optional[int] = ..., settings: _Optional[_Union[PoolSettings, _Mapping]] = ..., provisioned_bytes: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., provisionable_bytes: _Optional[int] = ..., trash_count: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., replicas_misplaced: _Optional[int] = ..., replicas_fewest: _Optional[int] = ..., replicas_most: _Optional[int] = ..., locality: _Optional[str] = ...) -> None: ...
 
 class PoolSettings(_message.Message):
     __slots__ = ("disk_class", "quota_bytes", "overcommit_percent", "trash_seconds")
@@ -783,20 +785,22 @@ class PoolSettings(_message.Message):
     def __init__(self, disk_class: _Optional[str] = ..., quota_bytes: _Optional[int] = ..., overcommit_percent: _Optional[int] = ..., trash_seconds: _Optional[int] = ...) -> None: ...
 
 class UpdatePoolRequest(_message.Message):
-    __slots__ = ("header", "name", "settings", "replica_count", "failure_domain", "accept_risk")
+    __slots__ = ("header", "name", "settings", "replica_count", "failure_domain", "accept_risk", "locality")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
     REPLICA_COUNT_FIELD_NUMBER: _ClassVar[int]
     FAILURE_DOMAIN_FIELD_NUMBER: _ClassVar[int]
     ACCEPT_RISK_FIELD_NUMBER: _ClassVar[int]
+    LOCALITY_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     settings: PoolSettings
     replica_count: int
     failure_domain: str
     accept_risk: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., settings: _Optional[_Union[PoolSettings, _Mapping]] = ..., replica_count: _Optional[int] = ..., failure_domain: _Optional[str] = ..., accept_risk: _Optional[bool] = ...) -> None: ...
+    locality: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., settings: _Optional[_Union[PoolSettings, _Mapping]] = ..., replica_count: _Optional[int] = ..., failure_domain: _Optional[str] = ..., accept_risk: _Optional[bool] = ..., locality: _Optional[str] = ...) -> None: ...
 
 class DeletePoolRequest(_message.Message):
     __slots__ = ("header", "name")
@@ -813,7 +817,7 @@ class DeletePoolResponse(_message.Message):
     def __init__(self, pool_id: _Optional[int] = ...) -> None: ...
 
 class CreatePoolRequest(_message.Message):
-    __slots__ = ("header", "name", "copyset_count", "replica_count", "failure_domain", "auto_grow", "settings")
+    __slots__ = ("header", "name", "copyset_count", "replica_count", "failure_domain", "auto_grow", "settings", "locality")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     COPYSET_COUNT_FIELD_NUMBER: _ClassVar[int]
@@ -821,6 +825,7 @@ class CreatePoolRequest(_message.Message):
     FAILURE_DOMAIN_FIELD_NUMBER: _ClassVar[int]
     AUTO_GROW_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    LOCALITY_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     copyset_count: int
@@ -828,7 +833,8 @@ class CreatePoolRequest(_message.Message):
     failure_domain: str
     auto_grow: bool
     settings: PoolSettings
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., copyset_count: _Optional[int] = ..., replica_count: _Optional[int] = ..., failure_domain: _Optional[str] = ..., auto_grow: _Optional[bool] = ..., settings: _Optional[_Union[PoolSettings, _Mapping]] = ...) -> None: ...
+    locality: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., copyset_count: _Optional[int] = ..., replica_count: _Optional[int] = ..., failure_domain: _Optional[str] = ..., auto_grow: _Optional[bool] = ..., settings: _Optional[_Union[PoolSettings, _Mapping]] = ..., locality: _Optional[str] = ...) -> None: ...
 
 class GrowPoolRequest(_message.Message):
     __slots__ = ("header", "name", "copyset_count", "auto_grow")
@@ -1146,7 +1152,7 @@ class CopysetCheck(_message.Message):
     def __init__(self, copyset_id: _Optional[int] = ..., chunks: _Optional[int] = ..., replicas: _Optional[int] = ..., differences: _Optional[_Iterable[_Union[_common_pb2.ReplicaDifference, _Mapping]]] = ..., error: _Optional[str] = ...) -> None: ...
 
 class Attachment(_message.Message):
-    __slots__ = ("id", "volume_id", "epoch", "mode", "state", "holder", "attached_at_ms", "node_id")
+    __slots__ = ("id", "volume_id", "epoch", "mode", "state", "holder", "attached_at_ms", "node_id", "host", "zone")
     ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -1155,6 +1161,8 @@ class Attachment(_message.Message):
     HOLDER_FIELD_NUMBER: _ClassVar[int]
     ATTACHED_AT_MS_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    ZONE_FIELD_NUMBER: _ClassVar[int]
     id: int
     volume_id: int
     epoch: int
@@ -1163,7 +1171,9 @@ class Attachment(_message.Message):
     holder: str
     attached_at_ms: int
     node_id: str
-    def __init__(self, id: _Optional[int] = ..., volume_id: _Optional[int] = ..., epoch: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., state: _Optional[_Union[AttachState, str]] = ..., holder: _Optional[str] = ..., attached_at_ms: _Optional[int] = ..., node_id: _Optional[str] = ...) -> None: ...
+    host: str
+    zone: str
+    def __init__(self, id: _Optional[int] = ..., volume_id: _Optional[int] = ..., epoch: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., state: _Optional[_Union[AttachState, str]] = ..., holder: _Optional[str] = ..., attached_at_ms: _Optional[int] = ..., node_id: _Optional[str] = ..., host: _Optional[str] = ..., zone: _Optional[str] = ...) -> None: ...
 
 class Publication(_message.Message):
     __slots__ = ("node_id", "mode", "single_node", "published_at_ms", "host_nqn")
@@ -1574,7 +1584,7 @@ class VolumeConditions(_message.Message):
     def __init__(self, volumes: _Optional[_Iterable[_Union[VolumeCondition, _Mapping]]] = ...) -> None: ...
 
 class AttachVolumeRequest(_message.Message):
-    __slots__ = ("header", "name", "volume_id", "mode", "holder", "refuse_when_attached", "node_id", "published", "continues_attachment_id", "continues_epoch", "gateway", "gateway_generation", "migrate", "knows_sector_size", "knows_exact_size")
+    __slots__ = ("header", "name", "volume_id", "mode", "holder", "refuse_when_attached", "node_id", "published", "continues_attachment_id", "continues_epoch", "gateway", "gateway_generation", "migrate", "knows_sector_size", "knows_exact_size", "host", "zone")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1590,6 +1600,8 @@ class AttachVolumeRequest(_message.Message):
     MIGRATE_FIELD_NUMBER: _ClassVar[int]
     KNOWS_SECTOR_SIZE_FIELD_NUMBER: _ClassVar[int]
     KNOWS_EXACT_SIZE_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    ZONE_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     volume_id: int
@@ -1605,7 +1617,9 @@ class AttachVolumeRequest(_message.Message):
     migrate: bool
     knows_sector_size: bool
     knows_exact_size: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., holder: _Optional[str] = ..., refuse_when_attached: _Optional[bool] = ..., node_id: _Optional[str] = ..., published: _Optional[bool] = ..., continues_attachment_id: _Optional[int] = ..., continues_epoch: _Optional[int] = ..., gateway: _Optional[str] = ..., gateway_generation: _Optional[int] = ..., migrate: _Optional[bool] = ..., knows_sector_size: _Optional[bool] = ..., knows_exact_size: _Optional[bool] = ...) -> None: ...
+    host: str
+    zone: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., holder: _Optional[str] = ..., refuse_when_attached: _Optional[bool] = ..., node_id: _Optional[str] = ..., published: _Optional[bool] = ..., continues_attachment_id: _Optional[int] = ..., continues_epoch: _Optional[int] = ..., gateway: _Optional[str] = ..., gateway_generation: _Optional[int] = ..., migrate: _Optional[bool] = ..., knows_sector_size: _Optional[bool] = ..., knows_exact_size: _Optional[bool] = ..., host: _Optional[str] = ..., zone: _Optional[str] = ...) -> None: ...
 
 class AttachVolumeResponse(_message.Message):
     __slots__ = ("attachment", "map", "fenced", "sector_bytes")

@@ -77,6 +77,8 @@ def attachment_message(volume: Volume, attachment: Attachment) -> meta_pb2.Attac
         holder=attachment.holder,
         attached_at_ms=attachment.attached_at_ms,
         node_id=attachment.node_id,
+        host=attachment.host,
+        zone=attachment.zone,
     )
 
 

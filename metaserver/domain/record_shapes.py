@@ -28,7 +28,7 @@ _SHARED = {
     "next_epoch fence qos",
     "Snapshot": "volume_id schedule",
     "Layer": "volume_id",
-    "Attachment": "holder node_id key",
+    "Attachment": "holder node_id key host zone",
     "Publication": "node_id",
     "Event": "action actor address",
     "Schedule": "name backup",

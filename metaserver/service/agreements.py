@@ -20,6 +20,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
 from typing import NoReturn
 
 from curve_py.errors import ConflictError, UnavailableError
@@ -67,14 +68,18 @@ class Features:
     def all(self) -> list[Callable[[], Awaitable[None]]]:
         return [self._adopt_founders_version, self._keep_agreed, self._keep_stores_enabled]
 
-    async def require(self, feature: Feature) -> None:
+    async def require(self, feature: Feature, purpose: str = "") -> None:
         """Returns once the feature and all earlier ones may be used, with their log versions.
 
         Raises ConflictError that names the servers which are too old or down, and other CurveErrors
-        if this metaserver does not lead or has not heard the chunkservers yet.
+        if this metaserver does not lead or has not heard the chunkservers yet. `purpose` replaces
+        that of the feature in the message.
         """
         agreement = self._replicator.state.agreement
         wanted = FEATURES[: FEATURES.index(feature) + 1]
+        if purpose:
+            wanted = tuple(replace(each, purpose=purpose) for each in wanted)
+            feature = wanted[-1]
         missing = [each for each in wanted if not agreement.enabled & each.bit]
         if len(missing) > 1 and not agreement.required & feature.bit:
             await self._replicator.read_barrier()

@@ -26,6 +26,7 @@ def create_pool(
     failure_domain: str,
     auto_grow: bool | None,
     settings: pb.PoolSettings,
+    locality: str | None = None,
 ) -> Operation[PoolInfo]:
     check_positive("The number of replicas", replica_count)
     if copyset_count is not None:
@@ -36,13 +37,16 @@ def create_pool(
         replica_count=replica_count,
         failure_domain=failure_domain,
         auto_grow=auto_grow,
+        locality=locality,
     )
+    if locality:
+        _check_knows_locality(locality, *(yield Rpc("ListPools", pb.ListPoolsRequest())).pools)
     if any(value for _, value in settings.ListFields()):
         # An older leader would ignore the settings, and could not delete the pool again.
         yield from feature_call(_POOL_SETTINGS, "ListTrash", pb.ListTrashRequest(limit=1))
         request.settings.CopyFrom(settings)
     answer = yield Rpc("CreatePool", request)
-    if not are_in_force(settings, answer):
+    if not are_in_force(settings, answer) or _is_ignored(locality, answer):
         raise UnsupportedError(
             f"Pool '{answer.name}' was created without its settings, by an older metaserver.",
             "Upgrade all metaservers, then run `curve pool update`.",
@@ -56,14 +60,15 @@ def update_pool(
     replica_count: int | None = None,
     failure_domain: str = "",
     accept_risk: bool = False,
+    locality: str | None = None,
 ) -> Operation[PoolInfo]:
     if replica_count is not None:
         check_positive("The number of replicas", replica_count)
-    if not (settings.ListFields() or replica_count or failure_domain):
+    if not (settings.ListFields() or replica_count or failure_domain or locality):
         raise InvalidError(
             "No setting was given.",
-            "Give a replica count, a failure domain, a disk class, a quota, an overcommit or a "
-            "trash time.",
+            "Give a replica count, a failure domain, a disk class, a quota, an overcommit, a "
+            "trash time or a locality.",
         )
     request = pb.UpdatePoolRequest(
         name=name,
@@ -71,6 +76,7 @@ def update_pool(
         replica_count=replica_count,
         failure_domain=failure_domain,
         accept_risk=accept_risk,
+        locality=locality,
     )
     answer = yield from feature_call(_POOL_SETTINGS, "UpdatePool", request)
     if (replica_count or failure_domain) and not answer.replicas_most:
@@ -78,7 +84,20 @@ def update_pool(
             "The metaservers are too old to change a replica count or a failure domain.",
             "Upgrade all metaservers, and run the command again.",
         )
+    _check_knows_locality(locality, answer)
     return pool_info(answer)
+
+
+def _is_ignored(locality: str | None, pool: pb.Pool) -> bool:
+    return not pool.locality and (locality or "off").strip().lower() != "off"
+
+
+def _check_knows_locality(locality: str | None, *answers: pb.Pool) -> None:
+    if any(_is_ignored(locality, pool) for pool in answers):
+        raise UnsupportedError(
+            "The metaservers are too old for locality.",
+            "Upgrade all servers to version 0.4.0 or later, and run the command again.",
+        )
 
 
 def delete_pool(name: str) -> Operation[None]:
@@ -123,6 +142,7 @@ def pool_info(message: pb.Pool) -> PoolInfo:
         replicas_misplaced=message.replicas_misplaced,
         replicas_fewest=message.replicas_fewest or message.replica_count,
         replicas_most=message.replicas_most or message.replica_count,
+        locality=message.locality or "off",
         provisionable_bytes=(
             message.provisionable_bytes if message.HasField("provisionable_bytes") else None
         ),

@@ -21,6 +21,7 @@ class IoRates:
     write_bytes_per_second: float
     read_latency_us: float  # the mean; 0 without reads
     write_latency_us: float
+    near_percent: float | None = None  # of the requests in pools with locality; None without any
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,4 +62,7 @@ def activity_of(message: pb.Activity) -> Activity:
 
 
 def _rates(message: pb.IoRates) -> IoRates:
-    return IoRates(*(round(getattr(message, each.name), 1) for each in fields(IoRates)))
+    values = {each.name: round(getattr(message, each.name), 1) for each in fields(IoRates)}
+    if not message.HasField("near_percent"):
+        del values["near_percent"]
+    return IoRates(**values)

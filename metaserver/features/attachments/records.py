@@ -46,6 +46,8 @@ class Attachment:
     key: str = ""  # that has attached it; empty for the cluster's secret
     was_joined: bool = False  # a live migration has added a second writer beside it
     knows_exact_size: bool = False  # its client has version 0.4.0 or later
+    host: str = ""  # where its client runs; empty if that is unknown
+    zone: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
 from curve_py.proto.gateway_pb2 import HostAccess
 from curve_py.service.callers import caller
-from curve_py.types import NVME_EXPORT_HOLDER, SECTOR_BYTES
+from curve_py.types import NODE_CHARACTERS_MAX, NVME_EXPORT_HOLDER, SECTOR_BYTES
 from metaserver.api.conditions import as_own_node
 from metaserver.api.convert import (
     any_content_of,
@@ -182,6 +182,13 @@ class AttachmentCalls(Calls):
             migrate=request.migrate and not request.continues_attachment_id,
             knows_exact_size=request.knows_exact_size and self._state.log_version >= LOG_0_4,
         )
+        if max(len(request.host), len(request.zone)) > NODE_CHARACTERS_MAX:
+            raise InvalidError(
+                f"A client's host and zone have at most {NODE_CHARACTERS_MAX} characters.",
+                "Set CURVE_HOST and CURVE_ZONE to names that `curve chunkserver list` shows.",
+            )
+        if self._state.log_version >= LOG_0_4:
+            command = replace(command, host=request.host, zone=request.zone)
         if not request.knows_sector_size:
             _check_sectors_do_not_matter(self._state, request)
         if command.migrate:

@@ -17,7 +17,7 @@ from metaserver.domain import fates, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, changes, joined
 from metaserver.domain.limits import check_name, check_pool_settings
-from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_4, since
 from metaserver.domain.placement import ImpossiblePlacementError, choose_domain
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
@@ -28,6 +28,7 @@ from metaserver.features.pools.records import (
     DeletedPool,
     FailureDomain,
     Growth,
+    Locality,
     Pool,
     PoolSettings,
     VolumeIds,
@@ -38,6 +39,7 @@ from metaserver.features.volumes.records import Volume
 CLASS_REMEDY = "Add chunkservers of that class. `curve chunkserver list` shows the class of each."
 
 
+@since(LOG_0_4, "locality")
 @since(LOG_0_2, "growth", "settings")
 @dataclass(frozen=True, slots=True)
 class CreatePool(Command[Pool]):
@@ -55,6 +57,7 @@ class CreatePool(Command[Pool]):
     volume_ids: int = 0  # its volumes get ids of their own, so many at once; 0: the next ones
     growth: Growth = Growth.UNSTATED
     settings: PoolSettings = NO_SETTINGS
+    locality: Locality = Locality.OFF
 
 
 def _created(_: MetaState, command: CreatePool) -> Text:
@@ -83,6 +86,7 @@ def create_pool(state: MetaState, command: CreatePool) -> Pool:
         unformed=unformed,
         growth=command.growth,
         settings=command.settings,
+        locality=command.locality,
     )
     state.pools[pool_id] = pool
     if command.volume_ids:
@@ -199,6 +203,7 @@ def confirm_formed(state: MetaState, command: ConfirmFormed) -> Done:
     return Done(changed=True)
 
 
+@since(LOG_0_4, "locality")
 @since(LOG_0_3, "replica_count", "failure_domain")
 @since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
@@ -209,6 +214,7 @@ class UpdatePool(Command[Pool]):
     changed: tuple[str, ...]  # the fields of `settings` to set
     replica_count: int = 0  # 0: it stays
     failure_domain: str = ""  # a FailureDomain; empty: it stays
+    locality: str = ""  # a Locality; empty: it stays
 
 
 def _updated(_: MetaState, command: UpdatePool) -> Text:
@@ -216,6 +222,7 @@ def _updated(_: MetaState, command: UpdatePool) -> Text:
         changes(command.settings, command.changed),
         f"replica count {command.replica_count}" * bool(command.replica_count),
         f"failure domain {command.failure_domain}" * bool(command.failure_domain),
+        f"locality {command.locality}" * bool(command.locality),
     )
     return Text("pool.update", command.name, detail)
 
@@ -223,8 +230,10 @@ def _updated(_: MetaState, command: UpdatePool) -> Text:
 @handles(UpdatePool, NOTHING, fates.POOLS, _updated)
 def update_pool(state: MetaState, command: UpdatePool) -> Pool:
     pool = updated_pool(state, command)
-    state.pools[pool.pool_id] = pool  # with the same version: no volume's map changes
-    state.next_version()
+    version = state.next_version()
+    if pool.locality is not state.pools[pool.pool_id].locality:  # no other setting is in the maps
+        state.counters.topology_version, state.changes.topology = version, True
+    state.pools[pool.pool_id] = pool
     return pool
 
 
@@ -237,6 +246,7 @@ def updated_pool(state: MetaState, command: UpdatePool) -> Pool:
         settings=replace(before.settings, **changes),
         replica_count=command.replica_count or before.replica_count,
         failure_domain=FailureDomain(command.failure_domain or before.failure_domain),
+        locality=Locality(command.locality or before.locality),
     )
     refuse_invalid(check_pool_settings(pool.settings))
     if pool.replica_count != before.replica_count and pool.unformed:

@@ -28,8 +28,9 @@ from metaserver.features.chunkservers.peers import Peers
 from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
 from metaserver.features.pools.commands import CLASS_REMEDY, ConfirmFormed, CreatePool, GrowPool
 from metaserver.features.pools.growth import advised_count, growth_of, implied_growth, neighbours
+from metaserver.features.pools.locality import default_locality, require_locality
 from metaserver.features.pools.protection import check_replica_count
-from metaserver.features.pools.records import FailureDomain, Growth, Pool, PoolSettings
+from metaserver.features.pools.records import FailureDomain, Growth, Locality, Pool, PoolSettings
 from metaserver.service.metaserver import Metaserver
 from metaserver.service.passes import Pace, every, on_change, repeat, soon
 from metaserver.service.replicator import Replicator
@@ -71,14 +72,28 @@ class Pools:
 
     # --- Creation -------------------------------------------------------------------------------
 
-    async def create(self, wanted: CreatePool, count: int, domain: FailureDomain | None) -> Pool:
+    async def create(
+        self,
+        wanted: CreatePool,
+        count: int,
+        domain: FailureDomain | None,
+        locality: Locality | None = None,
+    ) -> Pool:
         """Places `count` copysets (0: the advised count) and commits `wanted` with them."""
         if count:
             _check_count(count)
         check_replica_count(wanted.replica_count)
-        return await self._once(wanted.request_id, partial(self._create, wanted, count, domain))
+        return await self._once(
+            wanted.request_id, partial(self._create, wanted, count, domain, locality)
+        )
 
-    async def _create(self, wanted: CreatePool, count: int, domain: FailureDomain | None) -> Pool:
+    async def _create(
+        self,
+        wanted: CreatePool,
+        count: int,
+        domain: FailureDomain | None,
+        locality: Locality | None,
+    ) -> Pool:
         state = await self._replicator.read_barrier()
         command = replace(wanted, growth=Growth.UNSTATED)  # answered from memory, or refused
         if wanted.request_id not in state.remembered and state.pool_of_name(wanted.name) is None:
@@ -90,6 +105,8 @@ class Pools:
             placement = await self._place(
                 wanted.settings, count, wanted.replica_count, domain, Counter()
             )
+            if locality:
+                await require_locality(self._meta, locality)
             command = replace(
                 wanted,
                 failure_domain=placement.failure_domain,
@@ -98,6 +115,7 @@ class Pools:
                 # The first pool takes the ids between those of the others.
                 volume_ids=VOLUME_IDS_AT_ONCE if state.pools else 0,
                 growth=await self._growth_to_state(growth, count),
+                locality=locality or await default_locality(self._meta, placement),
             )
         return await self._meta.change(command)
 

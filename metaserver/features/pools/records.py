@@ -18,6 +18,14 @@ class FailureDomain(StrEnum):
         return levels.index(self) < levels.index(other)
 
 
+class Locality(StrEnum):
+    """What makes a replica near to a client (domain/locality.py)."""
+
+    OFF = "off"
+    ZONE = "zone"
+    HOST = "host"  # and then the zone
+
+
 class Growth(StrEnum):
     """Whether a pool gains copysets by itself when disks are added."""
 
@@ -65,6 +73,7 @@ class Pool:
     previous_count: int = 0  # before it last grew; these copysets are formed
     growth: Growth = Growth.UNSTATED
     settings: PoolSettings = NO_SETTINGS
+    locality: Locality = Locality.OFF
 
     @property
     def is_ready(self) -> bool:

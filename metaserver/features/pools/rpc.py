@@ -26,6 +26,7 @@ from metaserver.features.pools.commands import CreatePool, DeletePool, UpdatePoo
 from metaserver.features.pools.duties import Pools
 from metaserver.features.pools.growth import advised_count, growth_of, neighbours
 from metaserver.features.pools.headroom import Headroom
+from metaserver.features.pools.locality import locality_of, require_locality
 from metaserver.features.pools.protection import (
     check_no_risk,
     check_replica_count,
@@ -62,6 +63,14 @@ def failure_domain_of(text: str) -> FailureDomain | None:
         raise InvalidError(f"'{text}' is no failure domain: zone, server or chunkserver.") from None
 
 
+def _checked(state: MetaState, command: UpdatePool) -> Pool:
+    """An update that will be refused must not begin an agreement."""
+    try:
+        return updated_pool(state, command)
+    except RefusedError as error:
+        raise error_of(error.refusal) from None
+
+
 def automatic_headroom(state: MetaState, key: KeyRecord, request: Any) -> None:
     if not request.automatic or request.name:
         forbid(key, "open the headroom by hand")
@@ -87,8 +96,9 @@ class PoolCalls(Calls):
             settings=_settings_of(request.settings),
         )
         domain = failure_domain_of(request.failure_domain)
+        locality = locality_of(request.locality)
         await self._prepare(unplaced.settings)
-        pool = await self._pools.create(unplaced, request.copyset_count, domain)
+        pool = await self._pools.create(unplaced, request.copyset_count, domain, locality)
         return self._pool_message(pool.pool_id)
 
     @rpc(CLUSTER_ADMINS)
@@ -114,9 +124,15 @@ class PoolCalls(Calls):
             _settings_of(request.settings),
             tuple(field.name for field, _ in request.settings.ListFields()),
         )
+        locality = locality_of(request.locality)
         await self._prepare(command.settings)
         if request.replica_count or request.failure_domain:
             command = await self._with_protection(command, request)
+        if locality:
+            state = await self._replicator.read_barrier()
+            if _checked(state, command).locality is not locality:
+                await require_locality(self._meta, locality)
+                command = replace(command, locality=locality.value)
         pool = await self._meta.change(command)
         return self._pool_message(pool.pool_id)
 
@@ -129,10 +145,7 @@ class PoolCalls(Calls):
         domain = failure_domain_of(request.failure_domain)
         domain = domain or implied_domain(state, command.name, request.replica_count)
         changed = replace(command, replica_count=request.replica_count, failure_domain=domain or "")
-        try:
-            after = updated_pool(state, changed)
-        except RefusedError as error:
-            raise error_of(error.refusal) from None
+        after = _checked(state, changed)
         before = state.pools[after.pool_id]
         if replace(after, settings=before.settings) == before:
             return command
@@ -216,6 +229,7 @@ def pool_message(state: MetaState, pool: Pool) -> pb.Pool:
         trash_bytes=min(state.trash_bytes[pool.pool_id], QUOTA_BYTES_MAX),
         replicas_fewest=min(counts),
         replicas_most=max(counts),
+        locality=pool.locality.value,
         replicas_misplaced=sum(
             n for i, n in held.items() if not pool.settings.accepts(chunkservers[i])
         ),

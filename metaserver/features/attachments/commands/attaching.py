@@ -102,7 +102,7 @@ def _needs(task: Transfer, volume: Volume) -> bool:
 # --- Commands -------------------------------------------------------------------------------------
 
 
-@since(LOG_0_4, "knows_exact_size")
+@since(LOG_0_4, "knows_exact_size", "host", "zone")
 @since(LOG_0_3, "migrate")
 @since(LOG_0_2, "gateway", "gateway_generation", "key")
 @dataclass(frozen=True, slots=True)
@@ -125,6 +125,8 @@ class AttachVolume(Command[Attached]):
     key: str = ""
     migrate: bool = False  # exclusive beside the present writer; it fences no other node
     knows_exact_size: bool = False
+    host: str = ""
+    zone: str = ""
 
     def signed_by(self, key_name: str) -> Self:
         return replace(self, key=key_name)
@@ -190,6 +192,8 @@ def attach_volume(state: MetaState, command: AttachVolume) -> Attached:
         node_id=command.node_id,
         key=command.key,
         knows_exact_size=command.knows_exact_size,
+        host=command.host,
+        zone=command.zone,
     )
     state.counters.next_attachment_id += 1
     state.put_volume(
