@@ -48,9 +48,9 @@ class Attachments:
             mode = AttachMode.SHARED
         if not steal and not published:
             await self._check_other_agents(record)
-        request = attach_request("", mode, self._identity.holder, not steal, migrate)
+        identity = self._identity
+        request = attach_request("", mode, identity.holder, not steal, migrate, identity.node_id)
         request.volume_id = record.volume_id
-        request.node_id = self._identity.node_id
         # Who goes on with an attachment leaves the content as it was when that was made: a
         # published volume that is new stays new. It is let in by `continues` alone.
         request.published = published or record.attachment_id != 0

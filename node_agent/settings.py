@@ -11,6 +11,7 @@ from typing import Literal
 
 from pydantic import Field, IPvAnyAddress, model_validator
 
+from curve_py.discovery.place import given_place
 from curve_py.service.config import Addresses, ServiceSettings, UserPath
 from curve_py.types import NODE_CHARACTERS_MAX
 from node_agent.device_links import SYSTEM_FOLDER
@@ -80,6 +81,7 @@ class AgentSettings(ServiceSettings):
 
     @model_validator(mode="after")
     def _check(self) -> AgentSettings:
+        given_place()  # An agent that cannot attach must not take any devices over.
         if len(str(self.control_socket).encode()) > _SOCKET_BYTES_MAX:
             raise ValueError(
                 f"The path {self.control_socket} is longer than {_SOCKET_BYTES_MAX} bytes; set "

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import socket
 
-from pydantic import Field, field_validator
+from pydantic import Field, field_validator, model_validator
 
 from curve_py.addresses import numeric_address
+from curve_py.discovery.place import given_place
 from curve_py.service.config import (
     Addresses,
     NumericAddress,
@@ -46,6 +47,11 @@ class GatewaySettings(ServiceSettings):
         description="How long a stopping gateway goes on serving while it waits for the "
         "metaservers to make other gateways active.",
     )
+
+    @model_validator(mode="after")
+    def _check_place(self) -> GatewaySettings:
+        given_place()  # A gateway that cannot attach must not become active for an export.
+        return self
 
     @field_validator("nvme_listen", "nvme_advertise", mode="before")
     @classmethod

@@ -66,8 +66,7 @@ def attach_device(
         # An agent may end a holder of its node that does not begin with "agent ", as a leftover.
         holder = f"agent to be, for {attachment.default_holder()}"
         mode = attach_mode(volume_name, read_only, shared)
-        request = attachment.attach_request(volume_name, mode, holder, not steal, migrate)
-        request.node_id = node_id
+        request = attachment.attach_request(volume_name, mode, holder, not steal, migrate, node_id)
         try:
             run(cluster.client, attachment.attach(request))
             return attach(steal=True)

@@ -23,6 +23,7 @@ from pathlib import Path
 
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.discovery.origin import find_origin, is_same_file
+from curve_py.discovery.place import place_variables
 from curve_py.errors import ConfigError, CurveTimeoutError, UnavailableError
 from curve_py.types import ENV_PREFIX
 
@@ -113,6 +114,8 @@ class Processes:
     def start(self, name: str, command: Sequence[str]) -> int:
         """A session of its own; standard error goes to log/NAME.log. Returns the pid."""
         log_file = self._directory.log_file(name)
+        # CURVE_ZONE would override a chunkserver's file, and move it to another failure domain.
+        place = {} if name.startswith("chunkserver") else place_variables()
         with open(log_file, "ab") as log:
             log_bytes = log.tell()
             child = subprocess.Popen(
@@ -122,7 +125,7 @@ class Processes:
                 stderr=log,
                 start_new_session=True,
                 cwd="/",
-                env=clean_environment(),
+                env={**clean_environment(), **place},
             )
         try:
             self.record(name, child.pid, log_bytes)

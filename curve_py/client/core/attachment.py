@@ -13,6 +13,7 @@ import sys
 from dataclasses import dataclass, field
 
 from curve_py.client.core.calls import Operation, Rpc, run
+from curve_py.discovery.place import own_place
 from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.qos import AttachmentQos
@@ -64,8 +65,10 @@ def attach_request(
     holder: str | None,
     refuse_when_attached: bool,
     migrate: bool = False,
+    node_id: str = "",
 ) -> pb.AttachVolumeRequest:
-    """The fields that every attach sets. The node agent sets more."""
+    """The fields that every attach sets. The node agent sets more. Raises ConfigError."""
+    place = own_place(node_id)
     return pb.AttachVolumeRequest(
         name=name,
         mode=MODE_TO_PROTO[mode],
@@ -74,6 +77,9 @@ def attach_request(
         migrate=migrate,
         knows_sector_size=True,
         knows_exact_size=True,
+        node_id=node_id,
+        host=place.host,
+        zone=place.zone,
     )
 
 

@@ -58,6 +58,7 @@ from metaserver.features.attachments.commands.publications import (
     node_to_forget,
 )
 from metaserver.features.attachments.maps import EncodedMap
+from metaserver.features.attachments.places import place_of
 from metaserver.features.attachments.records import Attachment, AttachMode, Node
 from metaserver.features.transfers.records import TransferKind
 from metaserver.features.volumes.records import VolumeContent
@@ -188,7 +189,8 @@ class AttachmentCalls(Calls):
                 "Set CURVE_HOST and CURVE_ZONE to names that `curve chunkserver list` shows.",
             )
         if self._state.log_version >= LOG_0_4:
-            command = replace(command, host=request.host, zone=request.zone)
+            host, zone = place_of(self._state, request)
+            command = replace(command, host=host, zone=zone)
         if not request.knows_sector_size:
             _check_sectors_do_not_matter(self._state, request)
         if command.migrate:

@@ -104,6 +104,8 @@ spec:
             {{- include "curve.loginEnv" (dict "root" $ "ofNode" false) | nindent 12 }}
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: CURVE_HOST
+              valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
           securityContext:

@@ -65,6 +65,8 @@ spec:
               exec curve-worker --http-listen "$any:7306" --backups-max {{ int $workers.backupsMax }}
           env:
             {{- include "curve.loginEnv" (dict "root" $ "ofNode" false) | nindent 12 }}
+            - name: CURVE_HOST
+              valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             # These also serve people: kubectl exec ... -- curve backup list
