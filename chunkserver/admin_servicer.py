@@ -302,7 +302,8 @@ class AdminServicer(ChunkserverAdminServicer):
 
     async def TakeIoCounters(self, request: TakeIoCountersRequest, _: Any) -> IoCounters:
         self._check(request.header, request.store_id)
-        return IoCounters(**self._store.native.take_io_counters())
+        by_copyset = {field.name: value for field, value in request.by_copyset.ListFields()}
+        return IoCounters(**self._store.native.take_io_counters(**by_copyset))
 
     @staticmethod
     def _member(store_id: bytes) -> bytes:

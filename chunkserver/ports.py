@@ -344,7 +344,7 @@ class NativeStore(Protocol):
         """Returns how many bytes of the headroom the volume may use. 0 seconds close it."""
         ...
 
-    def take_io_counters(self) -> dict[str, Any]:
+    def take_io_counters(self, counting_ms: int = 0, rows_max: int = 0) -> dict[str, Any]:
         """The fields of the message IoCounters. Waits for the store's thread."""
         ...
 

@@ -32,6 +32,10 @@ cdef extern from "native/replica/history.h" namespace "curve::replica" nogil:
 cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
     struct VolumeIo:
         uint64_t volume_id, reads, writes, read_bytes, written_bytes, read_ns, write_ns
+        uint64_t epoch, copyset_id
+
+    struct ByCopyset:
+        uint32_t counting_ms, rows_max
 
     struct IoCounters:
         uint64_t duration_ns
@@ -220,7 +224,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         ServerStatus status(cbool with_copysets)
         uint64_t mapped_blocks(uint64_t volume)
         uint64_t open_headroom(uint64_t volume, uint64_t duration_ns, cbool automatic)
-        IoCounters take_io_counters()
+        IoCounters take_io_counters(ByCopyset)
         void scrub(uint64_t bytes_per_second)
         uint64_t check(const CheckRequest& request)
         uint64_t trace(const TraceRequest& request)
@@ -824,11 +828,13 @@ cdef class StoreServer:
             blocks = node.open_headroom(volume_id, duration_ns, automatic)
         return blocks * _BLOCK_BYTES
 
-    def take_io_counters(self):
+    def take_io_counters(self, uint32_t counting_ms=0, uint32_t rows_max=0):
         cdef StoreNode* node = self._open()
         cdef IoCounters counters
+        cdef ByCopyset by_copyset
+        by_copyset.counting_ms, by_copyset.rows_max = counting_ms, rows_max
         with nogil:
-            counters = node.take_io_counters()
+            counters = node.take_io_counters(by_copyset)
         return counters
 
     def look(self):

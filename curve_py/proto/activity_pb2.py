@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1d\x63urve_py/proto/activity.proto\x12\x08\x63urve.v1\x1a\x1b\x63urve_py/proto/common.proto\"R\n\x15TakeIoCountersRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x10\n\x08store_id\x18\x02 \x01(\x0c\"\x8a\x01\n\x08VolumeIo\x12\x11\n\tvolume_id\x18\x01 \x01(\x04\x12\r\n\x05reads\x18\x02 \x01(\x04\x12\x0e\n\x06writes\x18\x03 \x01(\x04\x12\x12\n\nread_bytes\x18\x04 \x01(\x04\x12\x15\n\rwritten_bytes\x18\x05 \x01(\x04\x12\x0f\n\x07read_ns\x18\x06 \x01(\x04\x12\x10\n\x08write_ns\x18\x07 \x01(\x04\"F\n\nIoCounters\x12\x13\n\x0b\x64uration_ns\x18\x01 \x01(\x04\x12#\n\x07volumes\x18\x02 \x03(\x0b\x32\x12.curve.v1.VolumeIo\"`\n\x12GetActivityRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x12\n\nvolume_ids\x18\x02 \x03(\x04\x12\r\n\x05limit\x18\x03 \x01(\r\"\xce\x01\n\x07IoRates\x12\x11\n\tread_iops\x18\x01 \x01(\x01\x12\x12\n\nwrite_iops\x18\x02 \x01(\x01\x12\x1d\n\x15read_bytes_per_second\x18\x03 \x01(\x01\x12\x1e\n\x16write_bytes_per_second\x18\x04 \x01(\x01\x12\x17\n\x0fread_latency_us\x18\x05 \x01(\x01\x12\x18\n\x10write_latency_us\x18\x06 \x01(\x01\x12\x19\n\x0cnear_percent\x18\x07 \x01(\x01H\x00\x88\x01\x01\x42\x0f\n\r_near_percent\"S\n\x0eVolumeActivity\x12\x11\n\tvolume_id\x18\x01 \x01(\x04\x12\x0c\n\x04name\x18\x02 \x01(\t\x12 \n\x05rates\x18\x03 \x01(\x0b\x32\x11.curve.v1.IoRates\"C\n\rStoreActivity\x12\x10\n\x08store_id\x18\x01 \x01(\x0c\x12 \n\x05rates\x18\x02 \x01(\x0b\x32\x11.curve.v1.IoRates\"\x8f\x01\n\x08\x41\x63tivity\x12\r\n\x05\x61t_ms\x18\x01 \x01(\x04\x12 \n\x05total\x18\x02 \x01(\x0b\x32\x11.curve.v1.IoRates\x12)\n\x07volumes\x18\x03 \x03(\x0b\x32\x18.curve.v1.VolumeActivity\x12\'\n\x06stores\x18\x04 \x03(\x0b\x32\x17.curve.v1.StoreActivityb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1d\x63urve_py/proto/activity.proto\x12\x08\x63urve.v1\x1a\x1b\x63urve_py/proto/common.proto\"{\n\x15TakeIoCountersRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x10\n\x08store_id\x18\x02 \x01(\x0c\x12\'\n\nby_copyset\x18\x03 \x01(\x0b\x32\x13.curve.v1.ByCopyset\"2\n\tByCopyset\x12\x13\n\x0b\x63ounting_ms\x18\x01 \x01(\r\x12\x10\n\x08rows_max\x18\x02 \x01(\r\"\xad\x01\n\x08VolumeIo\x12\x11\n\tvolume_id\x18\x01 \x01(\x04\x12\r\n\x05reads\x18\x02 \x01(\x04\x12\x0e\n\x06writes\x18\x03 \x01(\x04\x12\x12\n\nread_bytes\x18\x04 \x01(\x04\x12\x15\n\rwritten_bytes\x18\x05 \x01(\x04\x12\x0f\n\x07read_ns\x18\x06 \x01(\x04\x12\x10\n\x08write_ns\x18\x07 \x01(\x04\x12\r\n\x05\x65poch\x18\x08 \x01(\x04\x12\x12\n\ncopyset_id\x18\t \x01(\x04\"F\n\nIoCounters\x12\x13\n\x0b\x64uration_ns\x18\x01 \x01(\x04\x12#\n\x07volumes\x18\x02 \x03(\x0b\x32\x12.curve.v1.VolumeIo\"`\n\x12GetActivityRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x12\n\nvolume_ids\x18\x02 \x03(\x04\x12\r\n\x05limit\x18\x03 \x01(\r\"\xce\x01\n\x07IoRates\x12\x11\n\tread_iops\x18\x01 \x01(\x01\x12\x12\n\nwrite_iops\x18\x02 \x01(\x01\x12\x1d\n\x15read_bytes_per_second\x18\x03 \x01(\x01\x12\x1e\n\x16write_bytes_per_second\x18\x04 \x01(\x01\x12\x17\n\x0fread_latency_us\x18\x05 \x01(\x01\x12\x18\n\x10write_latency_us\x18\x06 \x01(\x01\x12\x19\n\x0cnear_percent\x18\x07 \x01(\x01H\x00\x88\x01\x01\x42\x0f\n\r_near_percent\"S\n\x0eVolumeActivity\x12\x11\n\tvolume_id\x18\x01 \x01(\x04\x12\x0c\n\x04name\x18\x02 \x01(\t\x12 \n\x05rates\x18\x03 \x01(\x0b\x32\x11.curve.v1.IoRates\"C\n\rStoreActivity\x12\x10\n\x08store_id\x18\x01 \x01(\x0c\x12 \n\x05rates\x18\x02 \x01(\x0b\x32\x11.curve.v1.IoRates\"\x8f\x01\n\x08\x41\x63tivity\x12\r\n\x05\x61t_ms\x18\x01 \x01(\x04\x12 \n\x05total\x18\x02 \x01(\x0b\x32\x11.curve.v1.IoRates\x12)\n\x07volumes\x18\x03 \x03(\x0b\x32\x18.curve.v1.VolumeActivity\x12\'\n\x06stores\x18\x04 \x03(\x0b\x32\x17.curve.v1.StoreActivityb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,19 +33,21 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'curve_py.proto.activity_pb2
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_TAKEIOCOUNTERSREQUEST']._serialized_start=72
-  _globals['_TAKEIOCOUNTERSREQUEST']._serialized_end=154
-  _globals['_VOLUMEIO']._serialized_start=157
-  _globals['_VOLUMEIO']._serialized_end=295
-  _globals['_IOCOUNTERS']._serialized_start=297
-  _globals['_IOCOUNTERS']._serialized_end=367
-  _globals['_GETACTIVITYREQUEST']._serialized_start=369
-  _globals['_GETACTIVITYREQUEST']._serialized_end=465
-  _globals['_IORATES']._serialized_start=468
-  _globals['_IORATES']._serialized_end=674
-  _globals['_VOLUMEACTIVITY']._serialized_start=676
-  _globals['_VOLUMEACTIVITY']._serialized_end=759
-  _globals['_STOREACTIVITY']._serialized_start=761
-  _globals['_STOREACTIVITY']._serialized_end=828
-  _globals['_ACTIVITY']._serialized_start=831
-  _globals['_ACTIVITY']._serialized_end=974
+  _globals['_TAKEIOCOUNTERSREQUEST']._serialized_end=195
+  _globals['_BYCOPYSET']._serialized_start=197
+  _globals['_BYCOPYSET']._serialized_end=247
+  _globals['_VOLUMEIO']._serialized_start=250
+  _globals['_VOLUMEIO']._serialized_end=423
+  _globals['_IOCOUNTERS']._serialized_start=425
+  _globals['_IOCOUNTERS']._serialized_end=495
+  _globals['_GETACTIVITYREQUEST']._serialized_start=497
+  _globals['_GETACTIVITYREQUEST']._serialized_end=593
+  _globals['_IORATES']._serialized_start=596
+  _globals['_IORATES']._serialized_end=802
+  _globals['_VOLUMEACTIVITY']._serialized_start=804
+  _globals['_VOLUMEACTIVITY']._serialized_end=887
+  _globals['_STOREACTIVITY']._serialized_start=889
+  _globals['_STOREACTIVITY']._serialized_end=956
+  _globals['_ACTIVITY']._serialized_start=959
+  _globals['_ACTIVITY']._serialized_end=1102
 # @@protoc_insertion_point(module_scope)

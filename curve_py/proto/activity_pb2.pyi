@@ -8,15 +8,25 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class TakeIoCountersRequest(_message.Message):
-    __slots__ = ("header", "store_id")
+    __slots__ = ("header", "store_id", "by_copyset")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
+    BY_COPYSET_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     store_id: bytes
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ...) -> None: ...
+    by_copyset: ByCopyset
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., by_copyset: _Optional[_Union[ByCopyset, _Mapping]] = ...) -> None: ...
+
+class ByCopyset(_message.Message):
+    __slots__ = ("counting_ms", "rows_max")
+    COUNTING_MS_FIELD_NUMBER: _ClassVar[int]
+    ROWS_MAX_FIELD_NUMBER: _ClassVar[int]
+    counting_ms: int
+    rows_max: int
+    def __init__(self, counting_ms: _Optional[int] = ..., rows_max: _Optional[int] = ...) -> None: ...
 
 class VolumeIo(_message.Message):
-    __slots__ = ("volume_id", "reads", "writes", "read_bytes", "written_bytes", "read_ns", "write_ns")
+    __slots__ = ("volume_id", "reads", "writes", "read_bytes", "written_bytes", "read_ns", "write_ns", "epoch", "copyset_id")
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     READS_FIELD_NUMBER: _ClassVar[int]
     WRITES_FIELD_NUMBER: _ClassVar[int]
@@ -24,6 +34,8 @@ class VolumeIo(_message.Message):
     WRITTEN_BYTES_FIELD_NUMBER: _ClassVar[int]
     READ_NS_FIELD_NUMBER: _ClassVar[int]
     WRITE_NS_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    COPYSET_ID_FIELD_NUMBER: _ClassVar[int]
     volume_id: int
     reads: int
     writes: int
@@ -31,7 +43,9 @@ class VolumeIo(_message.Message):
     written_bytes: int
     read_ns: int
     write_ns: int
-    def __init__(self, volume_id: _Optional[int] = ..., reads: _Optional[int] = ..., writes: _Optional[int] = ..., read_bytes: _Optional[int] = ..., written_bytes: _Optional[int] = ..., read_ns: _Optional[int] = ..., write_ns: _Optional[int] = ...) -> None: ...
+    epoch: int
+    copyset_id: int
+    def __init__(self, volume_id: _Optional[int] = ..., reads: _Optional[int] = ..., writes: _Optional[int] = ..., read_bytes: _Optional[int] = ..., written_bytes: _Optional[int] = ..., read_ns: _Optional[int] = ..., write_ns: _Optional[int] = ..., epoch: _Optional[int] = ..., copyset_id: _Optional[int] = ...) -> None: ...
 
 class IoCounters(_message.Message):
     __slots__ = ("duration_ns", "volumes")

@@ -58,6 +58,8 @@ class AttachmentInfo:
     holder: str
     attached_at_ms: int
     node_id: str = ""  # set if a node agent holds the attachment
+    host: str = ""  # where its client runs; empty if that is unknown
+    zone: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,6 +137,8 @@ def volume_info(message: pb.Volume) -> VolumeInfo:
                 attachment.holder,
                 attachment.attached_at_ms,
                 attachment.node_id,
+                attachment.host,
+                attachment.zone,
             )
             for attachment in message.attachments
         ),

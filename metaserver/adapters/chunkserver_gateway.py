@@ -17,7 +17,7 @@ import grpc.aio
 from curve_py.access.credential import Credential
 from curve_py.proto import chunkserver_pb2 as pb
 from curve_py.proto import chunkserver_pb2_grpc, common_pb2
-from curve_py.proto.activity_pb2 import IoCounters, TakeIoCountersRequest
+from curve_py.proto.activity_pb2 import ByCopyset, IoCounters, TakeIoCountersRequest
 from curve_py.service.channel import AsyncSignedChannel
 from curve_py.service.rpc_errors import from_rpc_error
 from curve_py.types import PROTOCOL_VERSION
@@ -306,8 +306,10 @@ class GrpcChunkserverGateway:
         )
         await self._call(address, "SetLimits", request, _CALL_SECONDS)
 
-    async def take_io_counters(self, store: Chunkserver) -> IoCounters:
-        request = TakeIoCountersRequest(store_id=store.store_id)
+    async def take_io_counters(
+        self, store: Chunkserver, by_copyset: ByCopyset | None = None
+    ) -> IoCounters:
+        request = TakeIoCountersRequest(store_id=store.store_id, by_copyset=by_copyset)
         answer: IoCounters = await self._call(store.admin_address, "TakeIoCounters", request, 1.0)
         return answer
 

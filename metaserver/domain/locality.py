@@ -9,6 +9,7 @@ from __future__ import annotations
 from metaserver.features.attachments.records import Attachment
 from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.features.pools.records import Locality, Pool
+from metaserver.features.volumes.records import Volume
 
 SAME_HOST, SAME_ZONE, FAR = 0, 1, 2
 UNSTATED_ZONES = ("", "default")
@@ -33,3 +34,11 @@ def distance(pool: Pool, attachment: Attachment, chunkserver: Chunkserver) -> in
 def least_distance(pool: Pool) -> int:
     """The distance at which a request counts as near."""
     return SAME_HOST if pool.locality is Locality.HOST else SAME_ZONE
+
+
+def attachment_at(volume: Volume | None, epoch: int) -> Attachment | None:
+    """The attachment whose requests a store has counted under this epoch, unless it has ended."""
+    for attachment in volume.attachments if volume else ():
+        if attachment.epoch == epoch:
+            return attachment
+    return None

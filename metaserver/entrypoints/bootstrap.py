@@ -66,6 +66,7 @@ from metaserver.features.pools.duties import Forming, Pools
 from metaserver.features.pools.headroom import Headroom
 from metaserver.features.pools.rpc import PoolCalls
 from metaserver.features.replicas.consent import fence_users
+from metaserver.features.replicas.demand import DemandSampler
 from metaserver.features.replicas.duties import Recovery
 from metaserver.features.replicas.loss_rpc import LossCalls
 from metaserver.features.replicas.lost_layers import LostLayers
@@ -191,7 +192,10 @@ def assemble(
     staying = listed.staying_addresses
     membership = Membership(replicator, node, listed, partial(ask_members, credential))
     foreign_stores = ForeignStores(health)
-    recovery = Recovery(replicator, gateway, health, settings.recovery)
+    sampler = DemandSampler(
+        replicator, health, gateway.take_io_counters, settings.locality_sample_seconds
+    )
+    recovery = Recovery(replicator, gateway, health, settings.recovery, lambda: sampler.demand)
     write_offs = WriteOffs(replicator, gateway, health, LostLayers(replicator, gateway, gateway))
     pools = Pools(meta, foreign_stores, settings.grow_pools_after_seconds)
     shares = Shares(meta, settings.share_failover_seconds)
@@ -221,6 +225,7 @@ def assemble(
         Silences(replicator, health).note,
         marks.commit,
         *recovery.all(),
+        sampler.run,
         write_offs.begin_lossless,
         write_offs.carry_on,
         pools.keep_growing,

@@ -121,6 +121,13 @@ class MetaserverSettings(StoreServerSettings):
         description="A pool that grows by itself gains copysets after its disks have called for "
         "the same higher number for this long.",
     )
+    locality_sample_seconds: float = Field(
+        60.0,
+        ge=0.2,
+        le=3600,
+        description="Length of one sample of the requests in pools with locality. A leader follows "
+        "its clients after two samples.",
+    )
     share_failover_seconds: float = Field(
         4.0,
         ge=2,

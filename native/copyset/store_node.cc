@@ -406,10 +406,10 @@ uint64_t StoreNode::open_headroom(VolumeId volume, uint64_t duration_ns, bool au
   return out;
 }
 
-IoCounters StoreNode::take_io_counters() {
+IoCounters StoreNode::take_io_counters(ByCopyset by) {
   IoCounters out;
   if (state_->stopped || !state_->thread->running()) return out;
-  state_->thread->call_and_wait([&] { out = state_->server->take_io_counters(); });
+  state_->thread->call_and_wait([&] { out = state_->server->take_io_counters(by); });
   return out;
 }
 

@@ -88,7 +88,7 @@ class StoreNode {
   uint64_t write_off(const WriteOffOrder& order);
   void set_limits(const SyncLimits& limits);
   uint64_t open_headroom(VolumeId volume, uint64_t duration_ns, bool automatic);
-  IoCounters take_io_counters();
+  IoCounters take_io_counters(ByCopyset by);
   void checkpoint();  // soon
   ServerStatus status(bool with_copysets);
   uint64_t mapped_blocks(VolumeId volume);

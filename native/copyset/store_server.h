@@ -97,7 +97,7 @@ class StoreServer {
   void set_limits(const SyncLimits& limits);
   // Returns how many blocks the volume may take from the headroom (space/headroom.h).
   uint64_t open_headroom(VolumeId volume, uint64_t duration_ns, bool automatic);
-  IoCounters take_io_counters();  // frontend/io_meter.h
+  IoCounters take_io_counters(ByCopyset by);  // frontend/io_meter.h
   void checkpoint_now(std::function<void(Code)> done);
   // Begins a pass now, or goes on with the one that runs; 0: at the rate of the options.
   void scrub(uint64_t bytes_per_second);

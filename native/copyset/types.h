@@ -378,6 +378,11 @@ struct SyncLimits {
 struct VolumeIo {
   VolumeId volume_id = 0;
   uint64_t reads = 0, writes = 0, read_bytes = 0, written_bytes = 0, read_ns = 0, write_ns = 0;
+  uint64_t epoch = 0, copyset_id = 0;
+};
+
+struct ByCopyset {
+  uint32_t counting_ms = 0, rows_max = 0;
 };
 
 struct IoCounters {

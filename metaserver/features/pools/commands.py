@@ -233,6 +233,9 @@ def update_pool(state: MetaState, command: UpdatePool) -> Pool:
     version = state.next_version()
     if pool.locality is not state.pools[pool.pool_id].locality:  # no other setting is in the maps
         state.counters.topology_version, state.changes.topology = version, True
+        for copyset in state.copysets_of(pool):
+            if copyset.pinned and pool.locality is Locality.OFF:
+                state.copysets[copyset.copyset_id] = replace(copyset, pinned=False)
     state.pools[pool.pool_id] = pool
     return pool
 

@@ -109,3 +109,4 @@ class Copyset:
     preferred_leader: bytes
     version: int
     preference_told: bool = True  # its configuration has `preferred_leader`
+    pinned: bool = False  # that replica is near to the clients, so the balancer leaves it alone

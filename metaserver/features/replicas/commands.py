@@ -20,7 +20,7 @@ from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING
 from metaserver.domain.transfers import reload_pool
 from metaserver.features.chunkservers.records import ChunkserverLife
-from metaserver.features.pools.records import Copyset
+from metaserver.features.pools.records import Copyset, Locality
 from metaserver.features.replicas.records import FinishedMove, Move, MoveReason, MoveStep, WriteOff
 
 # Ended moves that are remembered for people; as many again of those whose target was not filled,
@@ -110,7 +110,7 @@ def keep_replica(state: MetaState, command: KeepReplica) -> Done:
     )
     state.moves.pop(record.copyset_id, None)
     state.changes.moves = True
-    _put_copyset(state, replace(copyset, replicas=(store,), preferred_leader=store))
+    _put_copyset(state, replace(copyset, replicas=(store,), preferred_leader=store, pinned=False))
     for former in copyset.replicas:
         _forget_unformed(state, record.copyset_id >> 32, former)
     return Done(changed=True)
@@ -336,6 +336,7 @@ def end_move(state: MetaState, command: EndMove) -> Done:
                 copyset,
                 preferred_leader=next(store for store in wishes if store in copyset.replicas),
                 preference_told=False,
+                pinned=False,
             )
     _put_copyset(state, copyset)
     _forget_unformed(state, copyset.copyset_id >> 32, move.source)
@@ -368,14 +369,19 @@ def _forget_unformed(state: MetaState, pool_id: int, store_id: bytes) -> None:
         state.pools[pool_id] = replace(pool, unformed=rest)
 
 
+@since(LOG_0_4, "pinned")
 @dataclass(frozen=True, slots=True)
 class PreferLeader(Command[Done]):
     copyset_id: int
     store_id: bytes
     request_id: bytes = b""
+    pinned: bool = False  # as in Copyset
 
 
-def _preferred(state: MetaState, command: PreferLeader) -> Text:
+def _preferred(state: MetaState, command: PreferLeader) -> Text | None:
+    copyset = state.copysets.get(command.copyset_id)
+    if copyset and copyset.preferred_leader == command.store_id:
+        return None
     return _event("copyset.lead", command.copyset_id, f"by {store_names(state, command.store_id)}")
 
 
@@ -385,9 +391,15 @@ def prefer_leader(state: MetaState, command: PreferLeader) -> Done:
     if command.store_id not in copyset.replicas or copyset.copyset_id in state.moves:
         name = copyset_text(copyset.copyset_id)
         raise RefusedError(Reason.CONFLICT, f"The replicas of copyset {name} are others by now.")
-    if copyset.preferred_leader == command.store_id:
+    pinned = command.pinned and state.pools[copyset.copyset_id >> 32].locality is not Locality.OFF
+    changed = replace(copyset, preferred_leader=command.store_id, pinned=pinned)
+    if changed == copyset:
         return Done(changed=False)
-    _put_copyset(state, replace(copyset, preferred_leader=command.store_id, preference_told=False))
+    if copyset.preferred_leader == command.store_id:  # a pin is no part of the clients' table
+        state.copysets[copyset.copyset_id] = changed
+        state.next_version()
+    else:
+        _put_copyset(state, replace(changed, preference_told=False))
     return Done(changed=True)
 
 

@@ -47,6 +47,7 @@ from metaserver.features.replicas.fill_watch import FillWatch
 from metaserver.features.replicas.journal import Journal
 from metaserver.features.replicas.records import Move, MoveStep
 from metaserver.features.replicas.scheduler.decisions import Limits, Plan, command_of
+from metaserver.features.replicas.scheduler.locality import NO_DEMAND, Demand
 from metaserver.features.replicas.scheduler.planning import plan
 from metaserver.service.health import Health, Heard
 from metaserver.service.passes import Pace, for_each, on_change, repeat
@@ -71,6 +72,7 @@ class _Pass:
 
     tables: Tables
     heard: Heard
+    demand: Demand
     found_nothing: bool
 
 
@@ -95,11 +97,13 @@ class Recovery:
         gateway: ChunkserverGateway,
         health: Health,
         settings: RecoverySettings,
+        demand: Callable[[], Demand] = lambda: NO_DEMAND,
     ) -> None:
         self._replicator = replicator
         self._gateway = gateway
         self._health = health
         self._settings = settings
+        self._demand = demand
         self._leftovers: list[Leftover] = []
         # Store and copyset, where the store is a member by the table and has no replica, or is a
         # learner by its leader alone; and since which heartbeat.
@@ -139,9 +143,9 @@ class Recovery:
             if self._stands_still(tables, heard):
                 return Pace(_PASS_SECONDS)
             self._last = None  # until this one has ended, and not in an error
-            now_ms = clock.now_ms()
+            now_ms, demand = clock.now_ms(), self._demand()
             made, view, self._leftovers, astray = await asyncio.to_thread(
-                self._look, tables, heard, secrets.randbits(63), now_ms
+                self._look, tables, heard, secrets.randbits(63), now_ms, demand
             )
             took = clock.monotonic() - began
             for decision in made.decisions:
@@ -155,7 +159,7 @@ class Recovery:
             found = bool(self._leftovers or astray)
             idle = not (made.decisions or made.queued_moves or tables.moves or found)
             # Who was given up as a target is barred for a time, which ends by itself.
-            self._last = _Pass(tables, heard, idle and not tables.stalled)
+            self._last = _Pass(tables, heard, demand, idle and not tables.stalled)
             await self._rest(made, took)
             return Pace()
 
@@ -168,6 +172,7 @@ class Recovery:
             and last.found_nothing
             and heard.now - last.heard.now < _STILL_SECONDS
             and tables == last.tables
+            and self._demand() == last.demand
             and is_same(tables, heard, last.heard)
         )
 
@@ -184,10 +189,10 @@ class Recovery:
             waited += _POLL_SECONDS
 
     def _look(
-        self, tables: Tables, heard: Heard, seed: int, now_ms: int
+        self, tables: Tables, heard: Heard, seed: int, now_ms: int, demand: Demand = NO_DEMAND
     ) -> tuple[Plan, HealthView, list[Leftover], dict[tuple[bytes, int], float]]:
         view = assess(tables, heard, self._fills.look(tables, heard))
-        made = plan(tables, view, self._settings.limits, seed, now_ms)
+        made = plan(tables, view, self._settings.limits, seed, now_ms, demand)
         astray = find_lost(tables, heard) | find_strays(tables, heard)
         return made, view, find_leftovers(tables, heard), astray
 

@@ -9,21 +9,25 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from itertools import islice
 from typing import TypeVar
 
 from curve_py import clock
 from curve_py.proto import activity_pb2 as pb
 from metaserver.domain.health_view import StoreState
+from metaserver.domain.locality import attachment_at, distance, least_distance
 from metaserver.domain.ports import UnreachableError
+from metaserver.domain.state import MetaState
 from metaserver.features.chunkservers.records import Chunkserver
+from metaserver.features.pools.records import Locality
 from metaserver.service.acting_key import is_visible
 from metaserver.service.health import Health
+from metaserver.service.passes import in_slices
 from metaserver.service.replicator import Replicator
 
 Key = TypeVar("Key")
-Sums = defaultdict[str, float]  # by field of VolumeIo, per second
+Sums = defaultdict[str, float]  # by field of VolumeIo, and "near" and "far" requests; per second
 
 _INTERVAL_SECONDS = 0.9
 _INTERVAL_SECONDS_MAX = 10.0  # a store counts for 15 s after each call
@@ -73,7 +77,12 @@ class ActivityMeter:
         if counters and not any(each.duration_ns for each in counters.values()):
             await asyncio.sleep(_FIRST_SECONDS)  # they have only now begun to count
             counters = await self._take_all()
-        self._last = await asyncio.to_thread(summarize, counters)
+        state = self._replicator.state
+        near = {
+            store_id: [_is_near(state, store_id, row) for row in counters[store_id].volumes]
+            async for store_id in in_slices(counters)
+        }
+        self._last = await asyncio.to_thread(summarize, counters, near)
         self._ranks = {each.volume_id: rank for rank, each in enumerate(self._last.volumes)}
         pause = max(_INTERVAL_SECONDS, _SECONDS_PER_STORE * len(counters))
         self._fresh_until = clock.monotonic() + min(pause, _INTERVAL_SECONDS_MAX)
@@ -92,8 +101,20 @@ class ActivityMeter:
         return counters
 
 
-def summarize(counters: Mapping[bytes, pb.IoCounters]) -> pb.Activity:
-    """Each store has counted for its own duration. Any thread."""
+def _is_near(state: MetaState, store_id: bytes, row: pb.VolumeIo) -> bool | None:
+    """None if the pool has no locality, or the attachment has ended."""
+    volume = state.volumes.get(row.volume_id)
+    if volume is None or (pool := state.pools[volume.pool_id]).locality is Locality.OFF:
+        return None
+    if (attachment := attachment_at(volume, row.epoch)) is None:
+        return None
+    return distance(pool, attachment, state.chunkservers[store_id]) == least_distance(pool)
+
+
+def summarize(
+    counters: Mapping[bytes, pb.IoCounters], near: Mapping[bytes, Sequence[bool | None]]
+) -> pb.Activity:
+    """Each store has counted for its own duration. `near` has a value for each row. Any thread."""
     total: Sums = defaultdict(float)
     stores: dict[bytes, Sums] = {
         i: defaultdict(float) for i, c in counters.items() if c.duration_ns
@@ -101,10 +122,12 @@ def summarize(counters: Mapping[bytes, pb.IoCounters]) -> pb.Activity:
     volumes: dict[int, Sums] = defaultdict(lambda: defaultdict(float))
     for store_id, of_store in stores.items():
         seconds = counters[store_id].duration_ns / 1e9
-        for counted in counters[store_id].volumes:
+        for counted, is_near in zip(counters[store_id].volumes, near[store_id], strict=True):
             for sums in (total, of_store, volumes[counted.volume_id]):
                 for name in _FIELDS:
                     sums[name] += getattr(counted, name) / seconds
+                if is_near is not None:
+                    sums["near" if is_near else "far"] += (counted.reads + counted.writes) / seconds
     return pb.Activity(
         at_ms=clock.now_ms(),
         total=_rates(total),
@@ -119,6 +142,7 @@ def _busiest_first(sums: Mapping[Key, Sums]) -> list[tuple[Key, pb.IoRates]]:
 
 
 def _rates(sums: Sums) -> pb.IoRates:
+    judged = sums["near"] + sums["far"]
     return pb.IoRates(
         read_iops=sums["reads"],
         write_iops=sums["writes"],
@@ -126,4 +150,5 @@ def _rates(sums: Sums) -> pb.IoRates:
         write_bytes_per_second=sums["written_bytes"],
         read_latency_us=sums["reads"] and sums["read_ns"] / sums["reads"] / 1000,
         write_latency_us=sums["writes"] and sums["write_ns"] / sums["writes"] / 1000,
+        near_percent=100 * (sums["near"] / judged) if judged else None,
     )

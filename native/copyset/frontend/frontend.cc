@@ -236,10 +236,10 @@ void Frontend::answer(Request* request, Code code) {
     latency_.write.record_ns(now - request->received_ns);
     latency_.replicate.record_ns(now - request->proposed_ns);
     const uint64_t bytes = request->type == wire::FrameType::kWrite ? request->body.bytes : 0;
-    meter_.count(request->body.volume, false, bytes, request->received_ns, now);
+    meter_.count(request->body, false, bytes, request->received_ns, now);
   } else if (code == Code::kOk && request->type == wire::FrameType::kRead) {
     latency_.read.record_ns(now - request->received_ns);
-    meter_.count(request->body.volume, true, request->body.bytes, request->received_ns, now);
+    meter_.count(request->body, true, request->body.bytes, request->received_ns, now);
   }
   if (request->session) send_reply(*request, code);
   sessions_.stop_holding(request);

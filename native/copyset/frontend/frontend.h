@@ -49,7 +49,7 @@ class Frontend final : private RequestRouter {
   FairQueues& fair_queues() { return fair_queues_; }
   const Merges& merges() const { return merges_; }
   const ServerLatency& latency() const { return latency_; }
-  IoCounters take_io_counters() { return meter_.take(store_.now_ns()); }
+  IoCounters take_io_counters(ByCopyset by) { return meter_.take(store_.now_ns(), by); }
 
  private:
   void dispatch(Request* request) override;

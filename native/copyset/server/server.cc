@@ -212,7 +212,9 @@ uint64_t StoreServer::open_headroom(VolumeId volume, uint64_t duration_ns, bool 
   return parts_->space.headroom.open(volume, duration_ns, automatic);
 }
 
-IoCounters StoreServer::take_io_counters() { return parts_->frontend.take_io_counters(); }
+IoCounters StoreServer::take_io_counters(ByCopyset by) {
+  return parts_->frontend.take_io_counters(by);
+}
 
 void StoreServer::checkpoint_now(std::function<void(Code)> done) {
   parts_->flusher.flush_now(std::move(done));

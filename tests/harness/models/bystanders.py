@@ -74,7 +74,7 @@ class _Gateway(bootstrap.GrpcSurveyGateway):
     async def prune(self, address, store_id, copyset_id, listing):
         return CopysetOutcome((copyset_id,), ())
 
-    async def take_io_counters(self, store):
+    async def take_io_counters(self, store, by_copyset=None):
         return IoCounters(duration_ns=1)
 
 

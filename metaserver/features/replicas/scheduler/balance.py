@@ -98,9 +98,12 @@ class Balance:
         if in_zone is None:
             held = list(board.held[source.store_id])
             first = self._rng.randrange(len(held) or 1)
+            held = held[first:] + held[:first]
+            if board.pinned:  # a leader that is near to its clients goes last
+                held.sort(key=lambda each: board.pinned.get(each) == source.store_id)
             in_zone = self._to_zone[source.store_id, tier, zone] = _Once(
                 copyset_id
-                for copyset_id in held[first:] + held[:first]
+                for copyset_id in held
                 if board.keeps_zones(copyset_id, source, zone)
                 and board.has_class(copyset_id, target)
             )
@@ -131,7 +134,7 @@ def overworked(
 ) -> tuple[int, Store, Store] | None:
     """A copyset, who is to lead it, and another that would afterwards still lead no more.
 
-    `led`: by store, what it is to lead.
+    `led`: by store, what it is to lead. A pinned leader changes only on a store above its limit.
     """
 
     def share(store: Store, more: int) -> float:
@@ -144,13 +147,15 @@ def overworked(
         most = share(leader, -1)
         if least > most:
             return None
+        own = led[leader.store_id]
         heirs = sorted(
-            (rank[store_id], copyset_id)
-            for copyset_id in led[leader.store_id]
+            (copyset_id in board.pinned, rank[store_id], copyset_id)
+            for copyset_id in own
+            if copyset_id not in board.pinned or len(own) > board.led_max(leader)
             for store_id in board.members[copyset_id]
             if store_id in rank and share(board.stores[store_id], 1) <= most
         )
-        for position, copyset_id in heirs:
+        for _, position, copyset_id in heirs:
             if board.is_whole(copyset_id):
                 return copyset_id, leader, rising[position]
     return None

@@ -96,6 +96,8 @@ class Board:
         for store_id in frozenset().union(*barred.values()):
             self.stores[store_id].doubted = True
         self.members = {c.copyset_id: c.replicas for c in copysets.values()}
+        self.pinned = {c.copyset_id: c.preferred_leader for c in copysets.values() if c.pinned}
+        self._led_max: dict[bytes, int] = {}
         held = who_holds(copysets, self.stores) if held is None else held
         self.held = {store_id: dict(copyset_ids) for store_id, copyset_ids in held.items()}
         self.moving: set[int] = set()
@@ -165,6 +167,13 @@ class Board:
     def member_in_maintenance(self, copyset_id: int) -> Store | None:
         stores = (self.stores[store_id] for store_id in self.members[copyset_id])
         return next((store for store in stores if store.is_in_maintenance), None)
+
+    def led_max(self, store: Store) -> int:
+        """Twice its share of the leaders. Ask only after the moves of the pass are decided."""
+        if store.store_id not in self._led_max:
+            share = sum(1 / len(self.members[each]) for each in self.held[store.store_id])
+            self._led_max[store.store_id] = max(1, int(round(2 * share, 6)))
+        return self._led_max[store.store_id]
 
     def size_of(self, copyset_id: int) -> int:
         return self.health.copyset(copyset_id).size_bytes

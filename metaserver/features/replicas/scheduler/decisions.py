@@ -31,6 +31,7 @@ class NewLeader:
     copyset_id: int
     store_id: bytes
     why: str
+    pinned: bool = False
 
 
 Decision = StartMove | CancelMove | NewLeader
@@ -38,7 +39,7 @@ Decision = StartMove | CancelMove | NewLeader
 
 def command_of(decision: Decision) -> Command[object]:
     if isinstance(decision, NewLeader):
-        return PreferLeader(decision.copyset_id, decision.store_id)
+        return PreferLeader(decision.copyset_id, decision.store_id, pinned=decision.pinned)
     return decision
 
 

@@ -15,7 +15,7 @@ from metaserver.domain.tables import Tables
 from metaserver.features.replicas.commands import StartMove
 from metaserver.features.replicas.records import MoveReason
 from metaserver.features.replicas.scheduler.board import Board, Store
-from metaserver.features.replicas.scheduler.decisions import Decision, Limits
+from metaserver.features.replicas.scheduler.decisions import Decision, Limits, NewLeader
 
 _NAMED_MAX = 4  # copysets named in a note; the rest are counted
 # Chunkservers that a pass looks at to find places for replicas that are lost or have to leave:
@@ -47,6 +47,14 @@ class Draft:
         if len(order) * len(self.board.usable) > LOOKS_MAX:
             self.rng.shuffle(order)
         return order
+
+    def led(self) -> dict[bytes, dict[int, None]]:
+        """By store: the copysets that it is to lead after the decisions so far."""
+        new = {d.copyset_id: d.store_id for d in self.decisions if isinstance(d, NewLeader)}
+        led: dict[bytes, dict[int, None]] = {store_id: {} for store_id in self.board.stores}
+        for copyset_id, copyset in self.tables.copysets.items():
+            led[new.get(copyset_id, copyset.preferred_leader)][copyset_id] = None
+        return led
 
     def is_removed(self, store_id: bytes) -> bool:
         return self.tables.chunkservers[store_id].is_removed

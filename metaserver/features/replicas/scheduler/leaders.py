@@ -35,9 +35,7 @@ def move_leaders_away(draft: Draft) -> None:
 
 def balance_leaders(draft: Draft) -> None:
     """By the wishes, not by who leads at the moment: replicas follow their wish themselves."""
-    led: dict[bytes, dict[int, None]] = {store_id: {} for store_id in draft.board.stores}
-    for copyset in draft.tables.copysets.values():
-        led[copyset.preferred_leader][copyset.copyset_id] = None
+    led = draft.led()
     for _ in range(draft.limits.leader_changes_max):
         found = overworked(draft.board, led)
         if found is None:

@@ -8,6 +8,7 @@ wider, and every other one keeps it; a move for space lowers the fullest store, 
 balance goes to a store above `fill_percent`; after a move for balance or a change of leader, the
 giver still has no smaller share than the receiver, so the sum of the squares has fallen. A target
 that makes no progress is given up and barred for a while: no move that can wait goes there then.
+A leader that follows its clients lowers their distances, and the balancer then leaves it alone.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from metaserver.features.replicas.scheduler.counts import add_replicas, drop_rep
 from metaserver.features.replicas.scheduler.decisions import Limits, Plan
 from metaserver.features.replicas.scheduler.draft import Draft
 from metaserver.features.replicas.scheduler.leaders import balance_leaders, move_leaders_away
+from metaserver.features.replicas.scheduler.locality import NO_DEMAND, Demand, follow_clients
 from metaserver.features.replicas.scheduler.repair import drain, name_unreachable, replace_lost
 from metaserver.features.replicas.scheduler.running import review_moves
 from metaserver.features.replicas.scheduler.space import make_room
@@ -29,7 +31,14 @@ from metaserver.features.replicas.scheduler.spread import (
 )
 
 
-def plan(tables: Tables, health: HealthView, limits: Limits, seed: int, now_ms: int) -> Plan:
+def plan(
+    tables: Tables,
+    health: HealthView,
+    limits: Limits,
+    seed: int,
+    now_ms: int,
+    demand: Demand = NO_DEMAND,
+) -> Plan:
     draft = Draft(tables, health, limits, seed, now_ms)
     draft.board.moving.update(tables.write_offs)  # first they are to be led
     review_moves(draft)
@@ -47,6 +56,7 @@ def plan(tables: Tables, health: HealthView, limits: Limits, seed: int, now_ms: 
         follow_classes(draft)
         widen(draft)
         balance_replicas(draft)
+    follow_clients(draft, demand)
     if not draft.decisions and not draft.queued and not draft.is_moving:
         balance_leaders(draft)
     return Plan(tuple(draft.decisions), draft.sentences(), draft.queued, draft.queued_bytes)

@@ -217,8 +217,9 @@ class CopysetReconciler:
             wanted = old.preferred_leader if old else b""
             preferred = next(s for s in (leader, wanted, *replicas) if s in replicas)
             is_told = old is not None and old.preference_told and preferred == wanted
+            pinned = old is not None and old.pinned and preferred == wanted
             state.copysets[copyset_id] = Copyset(
-                copyset_id, replicas, preferred, pool.version, is_told
+                copyset_id, replicas, preferred, pool.version, is_told, pinned
             )
             moved_count += old is not None and old.replicas != replicas
         if moved_count:

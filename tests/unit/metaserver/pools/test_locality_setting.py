@@ -1,0 +1,105 @@
+"""A pool's locality: its default, its gate, and what it means for volumes that are attached."""
+
+import asyncio
+
+import pytest
+from harness.models.metaserver_cluster import CLUSTER
+
+from curve_py.client.core.calls import run_async
+from curve_py.client.pools import operations
+from curve_py.client.status.activity import get_activity
+from curve_py.errors import ConflictError, InvalidError, NotFoundError, UnsupportedError
+from curve_py.features import FEATURES, PRUNING
+from curve_py.proto import meta_pb2 as pb
+from metaserver.adapters import log_version
+
+
+@pytest.fixture
+def make_store(make_store):
+    class Store(make_store):
+        supported, enabled = sum(each.bit for each in FEATURES), 0
+        rows = ()
+
+        def status(self):
+            masks = {"features_supported": self.supported, "features_enabled": self.enabled}
+            return super().status() | masks
+
+        def enable_features(self, mask):
+            self.enabled |= mask & self.supported
+            return self._answer("FeaturesDone", self.enabled & mask == mask)
+
+        def take_io_counters(self, **_):
+            return {"duration_ns": 10**9, "volumes": self.rows}
+
+    return Store
+
+
+def create(cluster, name="default", locality=None):
+    operation = operations.create_pool(name, 3, 2, "", None, pb.PoolSettings(), locality)
+    return run_async(cluster.client, operation)
+
+
+def update(cluster, locality, name="default"):
+    operation = operations.update_pool(name, pb.PoolSettings(), locality=locality)
+    return run_async(cluster.client, operation)
+
+
+@pytest.mark.parametrize(
+    ("zones", "hosts", "expected"),
+    [("abc", "123", "zone"), ("aab", "123", "host"), ("aaa", "123", "host"), ("aaa", "111", "off")],
+)
+async def test_a_new_pool_on_several_hosts_has_it_on(cluster, zones, hosts, expected):
+    for number, (zone, host) in enumerate(zip(zones, hosts, strict=True), 1):
+        cluster.stores.append(cluster.make_store(bytes([number]) * 16, CLUSTER))
+        cluster.start_chunkserver(cluster.stores[-1], zone=zone, server=host)
+    await asyncio.sleep(3)
+    assert (await create(cluster)).locality == expected
+    assert (await create(cluster, "other", "off")).locality == "off"
+
+
+async def test_one_old_chunkserver_keeps_it_off(cluster):
+    await cluster.start_chunkservers(3)
+    cluster.stores[1].supported &= ~PRUNING.bit
+    await asyncio.sleep(3)
+    assert (await create(cluster)).locality == "off"
+    for asking in (lambda: create(cluster, "other", "zone"), lambda: update(cluster, "host")):
+        with pytest.raises(ConflictError, match=r"locality.*server-1 is too old") as refused:
+            await asking()
+        assert "Upgrade" in refused.value.remedy
+    assert not any(b'"locality"' in entry for _, entry in cluster.group.log)
+
+
+async def test_an_upgraded_cluster_waits_for_a_valid_request(as_released, cluster, monkeypatch):
+    await cluster.ready()
+    assert (await cluster.pool()).locality == "off"
+    with monkeypatch.context() as older:
+        older.setattr(log_version, "LOG_VERSION", 10)
+        await update(cluster, "off")
+        with pytest.raises(ConflictError, match=r"metaserver .* is too old"):
+            await update(cluster, "zone")
+    with pytest.raises(NotFoundError):
+        await update(cluster, "zone", "mistyped")
+    with pytest.raises(InvalidError, match="no locality"):
+        await update(cluster, "rack")
+    assert not any(store.enabled for store in cluster.stores)
+    assert (await update(cluster, " Zone")).locality == "zone"
+    assert all(store.enabled & PRUNING.bit for store in cluster.stores)
+    assert (await create(cluster, "new")).locality == "host"
+
+
+def test_the_library_notices_a_metaserver_that_ignores_it():
+    operation = operations.update_pool("default", pb.PoolSettings(), locality="zone")
+    next(operation)
+    with pytest.raises(UnsupportedError, match="too old for locality"):
+        operation.send(pb.Pool(name="default"))
+
+
+async def test_the_activity_has_the_share_of_near_requests(cluster):
+    await cluster.ready()
+    await cluster.create("v")
+    made = (await cluster.attach("v", host="server-0")).attachment
+    row = {"volume_id": made.volume_id, "epoch": made.epoch}
+    cluster.stores[0].rows, cluster.stores[1].rows = [row | {"reads": 3}], [row | {"writes": 1}]
+    seen = await run_async(cluster.client, get_activity((), 10))
+    assert seen.total.near_percent == seen.volumes[0].rates.near_percent == 75
+    assert [each.rates.near_percent for each in seen.stores] == [100, 0, None]
