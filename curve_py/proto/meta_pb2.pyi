@@ -1772,20 +1772,24 @@ class GetVolumeMapRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., attachment_id: _Optional[int] = ..., epoch: _Optional[int] = ...) -> None: ...
 
 class WatchVolumeMapRequest(_message.Message):
-    __slots__ = ("header", "volume_id", "attachment_id", "known_map_version", "epoch", "known_ticket_generation")
+    __slots__ = ("header", "volume_id", "attachment_id", "known_map_version", "epoch", "known_ticket_generation", "host", "zone")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     ATTACHMENT_ID_FIELD_NUMBER: _ClassVar[int]
     KNOWN_MAP_VERSION_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     KNOWN_TICKET_GENERATION_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    ZONE_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     volume_id: int
     attachment_id: int
     known_map_version: int
     epoch: int
     known_ticket_generation: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., attachment_id: _Optional[int] = ..., known_map_version: _Optional[int] = ..., epoch: _Optional[int] = ..., known_ticket_generation: _Optional[int] = ...) -> None: ...
+    host: str
+    zone: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., attachment_id: _Optional[int] = ..., known_map_version: _Optional[int] = ..., epoch: _Optional[int] = ..., known_ticket_generation: _Optional[int] = ..., host: _Optional[str] = ..., zone: _Optional[str] = ...) -> None: ...
 
 class TakeSyncOrdersRequest(_message.Message):
     __slots__ = ("header", "node_id", "finished_batch")

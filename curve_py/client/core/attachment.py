@@ -44,6 +44,8 @@ class Attached:
     encoded_map: bytes = field(repr=False)  # it may hold a ticket
     ticket_generation: int = 0
     sector_bytes: int = SECTOR_BYTES
+    host: str = ""  # as the request named them
+    zone: str = ""
 
 
 def native_map(message: pb.VolumeMap) -> bytes:
@@ -94,6 +96,8 @@ def attach(request: pb.AttachVolumeRequest) -> Operation[Attached]:
         native_map(answer.map),
         answer.map.ticket.generation,
         answer.sector_bytes or SECTOR_BYTES,
+        request.host,
+        request.zone,
     )
 
 

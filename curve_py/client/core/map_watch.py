@@ -58,6 +58,8 @@ class _Watch:
             epoch=self._attachment.epoch,
             known_map_version=self._known_version,
             known_ticket_generation=self._known_generation,
+            host=self._attachment.host,
+            zone=self._attachment.zone,
         )
 
     def take_event(self, event: pb.VolumeMapEvent) -> None:

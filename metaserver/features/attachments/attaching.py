@@ -7,6 +7,7 @@ fence (R12). Thread: the asyncio loop.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, replace
 
@@ -15,7 +16,7 @@ from curve_py.errors import ConflictError, CurveTimeoutError, FencedError, Unava
 from curve_py.types import new_uuid
 from metaserver.domain.cluster import VERSIONS_AHEAD, RaiseVersions
 from metaserver.domain.fencing import revoked_max
-from metaserver.features.attachments.commands.attaching import AttachVolume
+from metaserver.features.attachments.commands.attaching import AttachVolume, LocateAttachment
 from metaserver.features.attachments.commands.publications import (
     NO_NODE,
     PublishVolume,
@@ -24,10 +25,14 @@ from metaserver.features.attachments.commands.publications import (
     publications_max,
 )
 from metaserver.features.attachments.maps import EncodedMap, Maps, needed_version
+from metaserver.features.attachments.places import zone_of
 from metaserver.features.attachments.records import Attachment, Published, Unpublished
+from metaserver.features.pools.records import Locality
 from metaserver.features.volumes.records import Volume, ending, freeing
 from metaserver.service.metaserver import ATTACH_SECONDS, FENCE_LOOK_SECONDS, Metaserver
 from metaserver.service.passes import wait_for
+
+_LOCATIONS_AT_ONCE = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +48,7 @@ class Attachments:
         self._replicator = metaserver.replicator
         self._maps = Maps()
         self._map_turn = asyncio.Lock()
+        self._locating = asyncio.Semaphore(_LOCATIONS_AT_ONCE)
 
     async def attach(
         self, command: AttachVolume, seconds: float, continues_epoch: int = 0
@@ -178,11 +184,13 @@ class Attachments:
         issuer: Keyring | None = None,
         known_generation: int = 0,
         goes_on: Callable[[], bool] = lambda: True,
+        place: tuple[str, str] | None = None,
     ) -> AsyncIterator[EncodedMap]:
         """A new map whenever something that the volume depends on is newer than `known_version`.
 
         A ticket that is older than `issuer` is replaced at once. `goes_on` is asked at each
-        wake-up. Raises FencedError at the end of the attachment.
+        wake-up. Raises FencedError at the end of the attachment. The client's `place`, a host and a
+        zone, is recorded once the pool has locality, if the attachment lacks it.
         """
         await self._replicator.read_barrier()
         self._meta.check_version(known_version)
@@ -193,6 +201,10 @@ class Attachments:
                 self._replicator.require_leader()
                 volume, attachment = self._still_attached(volume_id, attachment_id, epoch)
                 state = self._replicator.state
+                if place and state.pools[volume.pool_id].locality is not Locality.OFF:
+                    await self._locate(attachment, *place)
+                    place = None
+                    continue
                 if needed_version(state, volume) <= known_version:
                     if state.map_version(volume) < known_version:  # it came back from an older one
                         await self._meta.change(RaiseVersions(known_version + VERSIONS_AHEAD))
@@ -207,3 +219,13 @@ class Attachments:
                     made = self.encode_map(volume, attachment, issuer)
                 known_version, needs_ticket = made.map_version, False
                 yield made
+
+    async def _locate(self, attachment: Attachment, host: str, zone: str) -> None:
+        host = host or attachment.node_id
+        if attachment.host or attachment.zone or not (host or zone):
+            return
+        async with self._locating:
+            zone = zone or zone_of(self._replicator.state, host)
+            command = LocateAttachment(attachment.volume_id, attachment.attachment_id, host, zone)
+            with contextlib.suppress(ConflictError):  # the client needs its maps all the same
+                await self._replicator.submit(command)

@@ -18,7 +18,7 @@ def place_of(state: MetaState, request: pb.AttachVolumeRequest) -> tuple[str, st
     # A successor may lack the environment of the first process, or be of an older version.
     if before := _continued(state, request):
         host, zone = before.host or host, before.zone or zone
-    return host, zone or _zone_of(state, host)
+    return host, zone or zone_of(state, host)
 
 
 def _continued(state: MetaState, request: pb.AttachVolumeRequest) -> Attachment | None:
@@ -29,7 +29,7 @@ def _continued(state: MetaState, request: pb.AttachVolumeRequest) -> Attachment 
     return volume.attachment(request.continues_attachment_id) or next(of_node, None)
 
 
-def _zone_of(state: MetaState, host: str) -> str:
+def zone_of(state: MetaState, host: str) -> str:
     stores = (each for each in state.chunkservers.values() if each.server == host)
     zones = {each.zone for each in stores if each.life is not ChunkserverLife.REMOVED}
     if len(zones) == 1:

@@ -123,6 +123,14 @@ def _check_sectors_do_not_matter(state: MetaState, request: pb.AttachVolumeReque
         )
 
 
+def _check_place(request: pb.AttachVolumeRequest | pb.WatchVolumeMapRequest) -> None:
+    if max(len(request.host), len(request.zone)) > NODE_CHARACTERS_MAX:
+        raise InvalidError(
+            f"A client's host and zone have at most {NODE_CHARACTERS_MAX} characters.",
+            "Set CURVE_HOST and CURVE_ZONE to names that `curve chunkserver list` shows.",
+        )
+
+
 def map_message(encoded: EncodedMap) -> pb.VolumeMap:
     return pb.VolumeMap(
         volume_id=encoded.volume_id,
@@ -183,11 +191,7 @@ class AttachmentCalls(Calls):
             migrate=request.migrate and not request.continues_attachment_id,
             knows_exact_size=request.knows_exact_size and self._state.log_version >= LOG_0_4,
         )
-        if max(len(request.host), len(request.zone)) > NODE_CHARACTERS_MAX:
-            raise InvalidError(
-                f"A client's host and zone have at most {NODE_CHARACTERS_MAX} characters.",
-                "Set CURVE_HOST and CURVE_ZONE to names that `curve chunkserver list` shows.",
-            )
+        _check_place(request)
         if self._state.log_version >= LOG_0_4:
             host, zone = place_of(self._state, request)
             command = replace(command, host=host, zone=zone)
@@ -316,6 +320,7 @@ class AttachmentCalls(Calls):
         self, request: pb.WatchVolumeMapRequest, _: Any
     ) -> AsyncIterator[pb.VolumeMapEvent]:
         check_header(request.header)
+        _check_place(request)
         # The stream ends with this keyring, so that the caller must be admitted under the next one
         # before it gets a ticket of that one.
         keyring = self._credential.keyring()
@@ -327,6 +332,7 @@ class AttachmentCalls(Calls):
             _ticket_issuer(keyring),
             request.known_ticket_generation,
             lambda: self._credential.held() is keyring,
+            (request.host, request.zone),
         )
         try:
             async for encoded in maps:

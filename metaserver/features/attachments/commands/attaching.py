@@ -274,6 +274,30 @@ def _check_migration(
     )
 
 
+@since(LOG_0_4)
+@dataclass(frozen=True, slots=True)
+class LocateAttachment(Command[Done]):
+    """Adds the host and the zone that the log could not hold when the volume was attached."""
+
+    volume_id: int
+    attachment_id: int
+    host: str
+    zone: str
+    request_id: bytes = b""
+
+
+@handles(LocateAttachment, VOLUME_ID, fates.ATTACHMENTS, QUIET)
+def locate_attachment(state: MetaState, command: LocateAttachment) -> Done:
+    volume = state.volumes.get(command.volume_id)
+    before = volume.attachment(command.attachment_id) if volume else None
+    if volume is None or before is None or before.host or before.zone:
+        return Done(changed=False)
+    located = replace(before, host=command.host, zone=command.zone)
+    attachments = tuple(located if each is before else each for each in volume.attachments)
+    state.put_volume(replace(volume, attachments=attachments, version=state.next_version()))
+    return Done(changed=True)
+
+
 @dataclass(frozen=True, slots=True)
 class ConfirmFenced(Command[Done]):
     """Every copyset that the volume reaches has applied its fence number `fence_seq` (R12)."""

@@ -4,8 +4,11 @@ import asyncio
 
 import pytest
 from harness.models.metaserver_cluster import CLUSTER
+from harness.wait import eventually_async
 
+from curve_py.client.core.attachment import attach
 from curve_py.client.core.calls import run_async
+from curve_py.client.core.map_watch import watch_map
 from curve_py.client.pools import operations
 from curve_py.client.status.activity import get_activity
 from curve_py.errors import ConflictError, InvalidError, NotFoundError, UnsupportedError
@@ -103,3 +106,32 @@ async def test_the_activity_has_the_share_of_near_requests(cluster):
     seen = await run_async(cluster.client, get_activity((), 10))
     assert seen.total.near_percent == seen.volumes[0].rates.near_percent == 75
     assert [each.rates.near_percent for each in seen.stores] == [100, 0, None]
+
+
+@pytest.mark.parametrize(
+    ("named", "expected"),
+    [
+        ({"host": "h", "zone": "z"}, ("h", "z")),
+        ({"node_id": "server-1"}, ("server-1", "default")),
+        ({}, ("", "")),
+    ],
+)
+async def test_an_attachment_from_before_the_agreement_is_located(
+    as_released, cluster, named, expected
+):
+    async def place():
+        (found,) = (await cluster.call("GetVolume", pb.GetVolumeRequest(name="v"))).attachments
+        return found.host, found.zone
+
+    await cluster.ready()
+    await cluster.create("v")
+    request = pb.AttachVolumeRequest(name="v", holder="t", mode=pb.ATTACH_MODE_EXCLUSIVE, **named)
+    attached, maps = await run_async(cluster.client, attach(request)), []
+    watch = asyncio.create_task(watch_map(cluster.client, attached, maps.append, pytest.fail))
+    await asyncio.sleep(3)
+    assert await place() == ("", "")
+    maps.clear()
+    await update(cluster, "zone")
+    await eventually_async(lambda: maps)
+    assert await place() == expected
+    watch.cancel()
