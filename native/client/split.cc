@@ -44,10 +44,10 @@ void clear_bits(uint8_t* bits, uint64_t first, uint64_t count) {
 // A store writes a piece of whole blocks to its disk once, and any other piece twice. The unaligned
 // edges of a large write therefore become pieces of their own. Returns the length of the next
 // piece.
-uint32_t split_at_blocks(uint32_t offset_bytes, uint32_t bytes) {
-  constexpr uint32_t kWholeBytesMin = 2 * kBlockBytes;  // less is not worth further requests
+uint32_t split_at_blocks(const IoRequest& request, uint32_t offset_bytes, uint32_t bytes) {
+  if (request.bytes < 2 * kBlockBytes) return bytes;  // not worth further pieces
   const uint32_t head_bytes = (kBlockBytes - offset_bytes % kBlockBytes) % kBlockBytes;
-  if (bytes < head_bytes + kWholeBytesMin) return bytes;
+  if (bytes < head_bytes + kBlockBytes) return bytes;
   return head_bytes != 0 ? head_bytes : bytes - bytes % kBlockBytes;
 }
 
@@ -96,7 +96,7 @@ bool VolumeClientState::make_piece(IoRequest* request, Piece* piece) {
         take =
             std::min(take, kIoBytesMax - static_cast<uint32_t>(request->split_bytes % kIoBytesMax));
       }
-      if (options.splits_at_blocks) take = split_at_blocks(range.offset_bytes, take);
+      if (options.splits_at_blocks) take = split_at_blocks(*request, range.offset_bytes, take);
       break;
     case IoType::kBlockStatus:
       piece->type =

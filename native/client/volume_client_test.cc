@@ -132,6 +132,22 @@ TEST_F(VolumeClientTest, BufferedWritesAcrossAChunkBoundary) {
   }
 }
 
+TEST_F(VolumeClientTest, ALargeWriteIsCutAroundItsWholeBlocks) {
+  open();
+  uint8_t value = 0;
+  const auto pieces = [&](uint64_t offset_kib, uint64_t kib) {
+    const auto before = truth.changes;
+    EXPECT_EQ(run(IoType::kWrite, offset_kib << 10, kib << 10, ++value), Code::kOk);
+    EXPECT_TRUE(holds(offset_kib << 10, kib << 10, value));
+    return truth.changes - before;
+  };
+  EXPECT_EQ(pieces(4, 132), 3);
+  EXPECT_EQ(pieces(0, 132), 2);
+  EXPECT_EQ(pieces(60, 132), 2);
+  EXPECT_EQ(pieces(0, 128), 1);
+  EXPECT_EQ(pieces(32, 124), 1);
+}
+
 TEST_F(VolumeClientTest, DiscardLeavesTheEdges) {
   open();
   ASSERT_EQ(run(IoType::kWrite, 0, 65536, 9), Code::kOk);
