@@ -107,6 +107,13 @@ class Devices:
         await self.check_identity(device, handle)
         return device
 
+    async def set_read_ahead(self, device: pb.Device, size_bytes: int | None) -> None:
+        """None changes nothing. Neither does a device whose number is another volume's by now."""
+        if size_bytes is None:
+            return
+        if _names(await self.behind(number_of(device)), device.volume_uuid):
+            await self._mounter.set_read_ahead(device.device, size_bytes)
+
     async def is_unlocked(self, handle: Handle) -> bool:
         device = await self.find(handle)
         return device is not None and is_mapping(device.device)

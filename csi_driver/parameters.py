@@ -29,6 +29,7 @@ from csi_driver.mkfs_options import split_mkfs_options
 from csi_driver.snapshots.schedule_parameters import Schedules, parse_schedules
 from curve_py.durations import parse_duration
 from curve_py.errors import CurveError
+from curve_py.linux.read_ahead import parse_read_ahead
 from curve_py.luks.header import HEADER_BYTES
 from curve_py.qos import check_limits
 from curve_py.sizes import exact_size, parse_device_sector, parse_size
@@ -86,6 +87,7 @@ class Parameters:
     pool_zones_only: bool = False
     auto_grow: AutoGrow | None = None
     trim_interval_seconds: int = 0
+    read_ahead_bytes: int | None = None
     file_system: str = ""
     mkfs_options: tuple[str, ...] = ()
     directory: DirectoryClass | None = None
@@ -110,6 +112,8 @@ class Parameters:
             context["autoGrowLimit"] = str(self.auto_grow.limit_bytes)
         if self.trim_interval_seconds:
             context["trimInterval"] = f"{self.trim_interval_seconds}s"
+        if self.read_ahead_bytes is not None:
+            context["readAhead"] = str(self.read_ahead_bytes)
         if self.file_system:
             context["fsType"] = self.file_system
         if self.mkfs_options:
@@ -141,6 +145,7 @@ CONTEXT_KEYS = (
     "autoGrowStep",
     "autoGrowLimit",
     "trimInterval",
+    "readAhead",
     "fsType",
     "mkfsOptions",
     "transport",
@@ -165,6 +170,8 @@ MEANINGS = {
     "autoGrowStep": "How much it grows: a size, or a share of the volume. Default: `20%`.",
     "trimInterval": "How often a mounted file system returns its free space to the pool, such as "
     "`12h`. Default: never.",
+    "readAhead": "How far the kernel [reads ahead](../guides/tuning.md#read-ahead), such as `4Mi`. "
+    "Default: the agent's setting, or the kernel's 128 KiB.",
     "transport": "`agent` (default): the node agent serves the device. `nvme-tcp`: the node's "
     "kernel connects to [gateways](#nvmetcp). Shares ignore it.",
     "encrypted": "`true` [encrypts](../guides/encryption.md) the volume with LUKS2, with the "
@@ -241,6 +248,7 @@ def parse_parameters(
         pool_zones_only=accessible == "pool-zones",
         auto_grow=parse_auto_grow(ours),
         trim_interval_seconds=parse_interval("trimInterval", ours.get("trimInterval", "0s")),
+        read_ahead_bytes=wanted_read_ahead(ours),
         file_system=parse_file_system(file_systems.pop()) if file_systems else "",
         mkfs_options=split_mkfs_options(ours.get("mkfsOptions", "")),
         directory=_directory_class(ours),
@@ -291,6 +299,16 @@ def _limits(given: Mapping[str, str]) -> dict[str, int]:
 def parse_transport(given: Mapping[str, str]) -> Transport:
     """Of parameters or of a volume_context. Raises CsiError."""
     return Transport(_choice("transport", given, Transport.AGENT, Transport.NVME_TCP))
+
+
+def wanted_read_ahead(given: Mapping[str, str]) -> int | None:
+    """Of parameters or of a volume_context, in bytes. Raises CsiError."""
+    if "readAhead" not in given:
+        return None
+    try:
+        return parse_read_ahead(_size("readAhead", given["readAhead"]))
+    except CurveError as error:
+        raise invalid(f"readAhead: {error}") from None
 
 
 def parse_encrypted(given: Mapping[str, str]) -> bool:

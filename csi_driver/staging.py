@@ -31,6 +31,7 @@ from csi_driver.full_pool import naming_a_full_pool, open_headroom
 from csi_driver.handle import Handle
 from csi_driver.mkfs_options import checked_mkfs_options, split_mkfs_options
 from csi_driver.mounter.client import Mounter, MountError
+from csi_driver.parameters import wanted_read_ahead
 from csi_driver.snapshots import first_mount
 from csi_driver.volume_request import context_of
 from curve_py.errors import ConflictError, CurveError
@@ -90,6 +91,7 @@ class Staging:
                 is_new = volume.content == pb.VOLUME_CONTENT_NEW
                 async with naming_a_full_pool(self._client, volume.id):
                     device = await self._devices.unlock(handle, device, passphrase, is_new=is_new)
+            await self._devices.set_read_ahead(device, wanted_read_ahead(context_of(volume)))
             await self._use(handle, volume, device, access, mode, path)
         except (CsiError, CurveError):
             if is_locked:  # the kubelet does not unstage after a failure, so the key would stay

@@ -27,11 +27,11 @@ from prometheus_client import CollectorRegistry, Counter
 
 from csi_driver.devices import Devices, number_of
 from csi_driver.failures import CsiError
-from csi_driver.handle import Handle
+from csi_driver.handle import Handle, Transport
 from csi_driver.in_flight import InFlight
 from csi_driver.mounter.client import Mounter
 from csi_driver.mounter.mount_table import Mount
-from csi_driver.parameters import AutoGrow, parse_auto_grow, parse_interval
+from csi_driver.parameters import AutoGrow, parse_auto_grow, parse_interval, wanted_read_ahead
 from csi_driver.volume_request import context_of
 from curve_py.errors import ConflictError, CurveError, NotFoundError
 from curve_py.proto import agent_pb2
@@ -88,6 +88,8 @@ class Upkeep:
         self._cares: dict[int, _Care] = {}
         self._tending: dict[int, asyncio.Task[None]] = {}
         self._trims: dict[int, asyncio.Task[None]] = {}
+        self._read_aheads: dict[int, int | None] = {}  # that NVMe volumes ask for
+        self._tuning: dict[int, asyncio.Task[None]] = {}
         self._one_trim = asyncio.Semaphore()  # at a time, of all volumes
         self._grown = Counter(_GROWN.name, _GROWN.help, registry=registry)
         self._trimmed = Counter(_TRIMMED.name, _TRIMMED.help, registry=registry)
@@ -108,7 +110,7 @@ class Upkeep:
 
     def tasks(self) -> list[asyncio.Task[None]]:
         """What is being done."""
-        found = [*self._tending.values(), *self._trims.values()]
+        found = [*self._tending.values(), *self._trims.values(), *self._tuning.values()]
         return [task for task in found if not task.done()]
 
     def _pause_seconds(self) -> float:
@@ -126,6 +128,8 @@ class Upkeep:
         held = {device.volume_id for device in devices}
         self._cares = {number: care for number, care in self._cares.items() if number in held}
         self._tending, self._trims = _running(self._tending), _running(self._trims)
+        self._read_aheads = {n: size for n, size in self._read_aheads.items() if n in held}
+        self._tuning = _running(self._tuning)
         now = time.monotonic()
         for device in devices:
             if device.state == agent_pb2.DEVICE_STATE_LOST:
@@ -134,6 +138,8 @@ class Upkeep:
                         self._tending, device, self._let_go(self._devices.handle_of(device))
                     )
                 continue
+            if self._devices.handle_of(device).transport is Transport.NVME_TCP:
+                self._start(self._tuning, device, self._keep_read_ahead(device))
             care = self._cares.get(device.volume_id)
             serving = device.state == agent_pb2.DEVICE_STATE_SERVING
             is_due = care is None or care.look_at <= now
@@ -198,6 +204,14 @@ class Upkeep:
         care.look_at = now + (self._quick_seconds if is_near or lately else self._seconds)
         if rule is None:  # nothing is to be done before its next trim
             care.look_at = max(care.look_at, due if care.trim_interval_seconds else math.inf)
+
+    async def _keep_read_ahead(self, device: agent_pb2.Device) -> None:
+        """The kernel may reset it whenever it scans the namespace: after growth or a reconnect."""
+        number = device.volume_id
+        if number not in self._read_aheads:
+            volume = await self._client.call("GetVolume", pb.GetVolumeRequest(volume_id=number))
+            self._read_aheads[number] = wanted_read_ahead(context_of(volume))
+        await self._devices.set_read_ahead(device, self._read_aheads[number])
 
     # --- Lost devices ---------------------------------------------------------------------------
 

@@ -39,6 +39,7 @@ from curve_py.errors import (
 )
 from curve_py.host.doctor import choose
 from curve_py.host_errors import explain, host_error, host_error_in
+from curve_py.linux.read_ahead import parse_read_ahead, read_ahead_of, set_read_ahead
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto import meta_pb2
 from curve_py.records.volumes import VolumeInfo
@@ -76,11 +77,13 @@ class Devices:
         records: Records,
         holder: Holder,
         device_type: str = "auto",
+        read_ahead_bytes: int | None = None,
     ) -> None:
         self._cluster, self._identity = cluster, identity
         self._attachments = Attachments(cluster, identity)
         self._records, self._holder = records, holder
         self._device_type = device_type  # where a request names none
+        self._read_ahead_bytes = read_ahead_bytes  # likewise
         node = cluster.node()  # here, since it is of this loop
         self._ublk = UblkKind(node, holder)
         self._kinds: tuple[Kind, ...] = (FuseKind(node, holder), NbdKind(node, holder), self._ublk)
@@ -94,6 +97,8 @@ class Devices:
 
     async def attach(self, request: pb.AttachDeviceRequest) -> pb.Device:
         """The device, usable. Raises CurveError."""
+        is_given = request.HasField("read_ahead_bytes")
+        read_ahead = parse_read_ahead(request.read_ahead_bytes) if is_given else None
         volume = await self.look_up(request.volume_name, request.volume_id)
         if request.volume_uuid not in ("", volume.uuid):
             raise ConflictError(
@@ -114,6 +119,9 @@ class Devices:
                 self._check_same(known, request)
             if known is None or known.state == pb.DEVICE_STATE_LOST:
                 known = await self._make(volume, request)
+                read_ahead = read_ahead if is_given else self._read_ahead_bytes
+            if read_ahead is not None and known.is_there():
+                set_read_ahead(known.device, read_ahead)
             if request.partitions:
                 await asyncio.to_thread(partitions.show, known.device)
             return self.message(known)
@@ -198,6 +206,7 @@ class Devices:
             attached_at_ms=record.attached_at_ms,
             sector_bytes=served.volume.sector_bytes if served.volume else 0,
             partitions=() if gone else partitions.listed(served.device).values(),
+            read_ahead_bytes=None if gone else read_ahead_of(served.device),
         )
 
     def _check_same(self, known: Served, request: pb.AttachDeviceRequest) -> None:
@@ -516,6 +525,7 @@ class Devices:
                 "a device is lost",
                 extra={"volume": served.record.volume_name, "device": served.device, "why": reason},
             )
+            self._start(asyncio.to_thread(served.kind.reset_settings, served.record))
 
     async def _grow(self, served: Served) -> None:
         async with served.growing:

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from curve_py.linux import block_device
 from curve_py.proto import agent_pb2 as pb
+from node_agent import loop_settings
 from node_agent.kinds import Keep, Kind, Shape
 from node_agent.records import Record
 
@@ -51,6 +52,9 @@ class FuseKind(Kind):
             self._node.fuse_stop(export)
             self._holder.drop(uuid)
             raise
+        # Only now, so that the next agent finds every device that it has to reset.
+        if not read_only:
+            loop_settings.announce_write_through(_BLOCK / f"loop{made.number}", uuid)
         return export, made
 
     def why_lost(self, descriptor: int) -> str:
@@ -78,7 +82,15 @@ class FuseKind(Kind):
         self._node.loop_grow(record.number)
 
     def detach(self, record: Record, force: bool, export: int = 0) -> None:
+        if force:  # the kernel releases it with its last user, when no agent knows it any more
+            self.reset_settings(record)
         self._node.loop_detach(record.number, record.volume_uuid, force)
+        if not force:  # it remains if a program has opened it at the last moment
+            self.reset_settings(record)
+
+    def reset_settings(self, record: Record) -> None:
+        if self._node.loop_identity(record.number) in ("", record.volume_uuid):
+            loop_settings.reset(_BLOCK / f"loop{record.number}", record.volume_uuid)
 
     def stop(self, export: int) -> None:
         self._node.fuse_stop(export)

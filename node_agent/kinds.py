@@ -97,8 +97,12 @@ class Kind(ABC):
         it, and its I/O fails. `export` is the device's, if it has one.
         """
 
-    def remove_remains(self, record: Record) -> None:  # noqa: B027
+    def reset_settings(self, record: Record) -> None:  # noqa: B027
+        """Takes back what the next user of a lost or released device would inherit."""
+
+    def remove_remains(self, record: Record) -> None:
         """Removes what the kernel still has of a device that is gone or was never completed."""
+        self.reset_settings(record)
 
     @abstractmethod
     def stop(self, export: int) -> None:

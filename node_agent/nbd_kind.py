@@ -15,6 +15,7 @@ from dataclasses import replace
 
 from curve_py.errors import BusyError, CurveError, CurveIoError, NotFoundError, UnsupportedError
 from curve_py.linux import kernel_nbd
+from curve_py.linux.read_ahead import read_ahead_kept
 from curve_py.proto import agent_pb2 as pb
 from node_agent import partitions
 from node_agent.kinds import Keep, Kind, Shape
@@ -82,18 +83,23 @@ class NbdKind(Kind):
 
     def grow(self, export: int, record: Record, size_bytes: int) -> None:
         kernel_nbd.wait_for_requests(record.number)
-        with self._holder.kill_deferred():
+        with self._holder.kill_deferred(), read_ahead_kept(self.path(record.number)):
             kernel_nbd.resize(record.number, record.volume_uuid, size_bytes)
 
     def detach(self, record: Record, force: bool, export: int = 0) -> None:
         number, uuid = record.number, record.volume_uuid
         if kernel_nbd.identity(number) != uuid:
+            self.reset_settings(record)
             return
         if force:
             self._disconnect(number)
         elif not self._close_last(number, uuid):
             raise BusyError(f"{self.path(number)} is held open.")
         partitions.hide(self.path(number))  # the kernel would show them for the next volume
+
+    def reset_settings(self, record: Record) -> None:
+        if record.number in kernel_nbd.free_numbers():
+            kernel_nbd.restore(record.number)
 
     def _close_last(self, number: int, uuid: str) -> bool:
         """The kernel knows who has it open: it goes with the last one, and that is to be us."""

@@ -9,6 +9,7 @@ at its own reboot otherwise. Thread: the asyncio loop.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
 import logging
 from dataclasses import asdict, dataclass, replace
@@ -20,12 +21,14 @@ from curve_py.backoff import jittered
 from curve_py.errors import ConflictError, CurveError, InvalidError, NotFoundError
 from curve_py.files import sync_folder, write_durably
 from curve_py.host_errors import explain
+from curve_py.linux.read_ahead import parse_read_ahead
 from curve_py.proto import agent_pb2 as pb
 from node_agent.device_links import DeviceLinks, may_collide
 from node_agent.devices import Devices
 from node_agent.settings import AgentSettings
 
 _RETRY_SECONDS = 2.0
+_READ_AHEAD = ".read-ahead"
 _log = logging.getLogger(__name__)
 
 
@@ -39,6 +42,8 @@ class _Entry:
     shared: bool = False
     published: bool = False
     partitions: bool = False
+    # It is stored in UUID.read-ahead, because older agents refuse unknown fields in UUID.json.
+    read_ahead_bytes: int | None = None
 
 
 class Persistence:
@@ -62,6 +67,9 @@ class Persistence:
                 extra = {"path": path, "error": str(error), "remedy": "Attach it with --persist."}
                 _log.error("a persistent volume cannot be read", extra=extra)
                 continue
+            with contextlib.suppress(OSError, ValueError, InvalidError):
+                text = path.with_suffix(_READ_AHEAD).read_text()
+                entry = replace(entry, read_ahead_bytes=parse_read_ahead(text))
             self._entries[entry.volume_uuid] = entry
             self._restoring[entry.volume_uuid] = asyncio.create_task(self._restore(entry))
 
@@ -78,6 +86,9 @@ class Persistence:
     async def attach(self, request: pb.AttachDeviceRequest) -> pb.Device:
         """Raises CurveError."""
         entry = await self._new_entry(request) if request.persist else None
+        is_given, earlier = request.HasField("read_ahead_bytes"), self._find(request)
+        if not is_given and earlier and earlier.read_ahead_bytes is not None:
+            request.read_ahead_bytes = earlier.read_ahead_bytes
         device = await self._devices.attach(request)
         async with self._writing:
             known = self._entries.get(device.volume_uuid)
@@ -89,6 +100,8 @@ class Persistence:
                     shared=device.shared,
                     partitions=request.partitions or bool(known and known.partitions),
                 )
+                if is_given:
+                    entry = replace(entry, read_ahead_bytes=request.read_ahead_bytes)
                 if entry != known:
                     await asyncio.to_thread(self._save, entry)
                     self._entries[entry.volume_uuid] = entry
@@ -151,7 +164,7 @@ class Persistence:
         await asyncio.to_thread(self._links.check_free, volume.name)
         return _Entry(volume.name, volume.id, volume.uuid, published=published)
 
-    def _find(self, request: pb.DetachDeviceRequest) -> _Entry | None:
+    def _find(self, request: pb.AttachDeviceRequest | pb.DetachDeviceRequest) -> _Entry | None:
         """The name of a device takes precedence over that of a link."""
         records = (each.record for each in self._devices.served())
         named = [each.volume_id for each in records if each.volume_name == request.volume_name]
@@ -198,8 +211,14 @@ class Persistence:
     def _save(self, entry: _Entry) -> None:
         self._folder.mkdir(exist_ok=True, mode=0o700)
         sync_folder(self._folder.parent)
-        write_durably(self._path(entry), json.dumps(asdict(entry)))
+        fields, path = asdict(entry), self._path(entry)
+        if (read_ahead := fields.pop("read_ahead_bytes")) is None:
+            path.with_suffix(_READ_AHEAD).unlink(missing_ok=True)
+        else:
+            write_durably(path.with_suffix(_READ_AHEAD), str(read_ahead))
+        write_durably(path, json.dumps(fields))
 
     def _delete(self, entry: _Entry) -> None:
         self._path(entry).unlink(missing_ok=True)
+        self._path(entry).with_suffix(_READ_AHEAD).unlink(missing_ok=True)
         sync_folder(self._folder)

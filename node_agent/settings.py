@@ -7,17 +7,19 @@ from __future__ import annotations
 
 import socket as socket_module
 from pathlib import Path
-from typing import Literal
+from typing import Annotated, Literal
 
-from pydantic import Field, IPvAnyAddress, model_validator
+from pydantic import BeforeValidator, Field, IPvAnyAddress, model_validator
 
 from curve_py.discovery.place import given_place
-from curve_py.service.config import Addresses, ServiceSettings, UserPath
+from curve_py.linux.read_ahead import parse_read_ahead
+from curve_py.service.config import Addresses, ServiceSettings, UserPath, for_pydantic
 from curve_py.types import NODE_CHARACTERS_MAX
 from node_agent.device_links import SYSTEM_FOLDER
 from node_agent.io_threads import THREADS_MAX
 
 _SOCKET_BYTES_MAX = 107
+_ReadAhead = Annotated[int, BeforeValidator(for_pydantic(parse_read_ahead))]
 
 
 class AgentSettings(ServiceSettings):
@@ -41,6 +43,11 @@ class AgentSettings(ServiceSettings):
     )
     device_type: Literal["auto", "fuse", "nbd", "ublk"] = Field(
         "auto", description="Device type for requests that name none: auto, fuse, nbd or ublk."
+    )
+    read_ahead_bytes: _ReadAhead | None = Field(
+        None,
+        description="Read-ahead of new devices whose request names none, such as 4MiB. Default: "
+        "the kernel's, which is 128 KiB.",
     )
     device_links: UserPath = Field(
         SYSTEM_FOLDER,

@@ -151,7 +151,9 @@ async def serve(
     if instance.is_beside_original:
         records.remove_all()  # they name the original's devices, which this kernel has
     holding = instance.attach_to(cluster.client)
-    devices = Devices(cluster, identity, records, holder, settings.device_type)
+    devices = Devices(
+        cluster, identity, records, holder, settings.device_type, settings.read_ahead_bytes
+    )
     persistence = Persistence(devices, settings, credential)
     reports = TroubleReports(cluster.client, identity, devices, persistence, records)
     reporting = asyncio.create_task(reports.run(stop))

@@ -346,6 +346,9 @@ class Mounter:
         found = parse_mount_table(await self._call("mount_lines", mentioning=target or ""))
         return found if target is None else mounts_at(found, target)
 
+    async def set_read_ahead(self, device: str, size_bytes: int) -> None:
+        await self._call("set_read_ahead", device=device, size_bytes=size_bytes)
+
     async def backing_file(self, device: tuple[int, int]) -> str:
         found: str = await self._call("backing_file", major=device[0], minor=device[1])
         return found

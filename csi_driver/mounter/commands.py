@@ -21,6 +21,7 @@ from csi_driver.mounter import ext4, luks, mount_options, nfs, nvme, thawing, xf
 from csi_driver.mounter.mount_table import lines_mentioning, parse_mount_table
 from csi_driver.mounter.programs import CommandError, run, summary
 from curve_py.linux import kernel_ublk
+from curve_py.linux.read_ahead import set_read_ahead
 from curve_py.luks.mappings import is_mapping
 from curve_py.types import BLOCK_BYTES, SECTOR_BYTES
 
@@ -455,6 +456,7 @@ COMMANDS: dict[str, Callable[..., Any]] = {
         remove,
         mount_lines,
         backing_file,
+        set_read_ahead,
         luks.luks_mappings,
         luks.luks_open,
         luks.luks_grow,

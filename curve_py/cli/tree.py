@@ -402,6 +402,7 @@ _GROUPS = {
             "terabytes": "bench.terabytes",
             "backups": "bench.backups",
             "mirror": "bench.mirror",
+            "device-settings": "bench.device_settings",
             "qos": "bench.qos",
             "tls": "bench.tls",
             "vhost-user": "bench.vhost_user",

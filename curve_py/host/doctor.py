@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from curve_py.client.core.native import start_node
 from curve_py.errors import CurveError
 from curve_py.linux import kernel_nbd, kernel_ublk
+from curve_py.linux.read_ahead import SYSFS_REMEDY, is_sysfs_writable
 from curve_py.service import memory
 from curve_py.version import VERSION
 
@@ -60,7 +61,7 @@ def examine(wanted: str = "auto") -> Examination:
     ublk, is_preferred = probe_ublk()
     choice = _choose_ublk(needed, ublk, is_preferred, wanted) or _choose(needed, fuse, nbd, wanted)
     return Examination(
-        (*needed, *fuse, nbd, ublk, _memory_lock()),
+        (*needed, *fuse, nbd, ublk, _memory_lock(), _sysfs()),
         choice.chosen,
         choice.reason,
         choice.replaceable,
@@ -167,6 +168,13 @@ def _memory_lock() -> Finding:
         "Memory cannot be locked: short of it, the agent may wait for what waits for it.",
         "Give it CAP_IPC_LOCK, or set its RLIMIT_MEMLOCK to unlimited.",
     )
+
+
+def _sysfs() -> Finding:
+    if is_sysfs_writable():
+        return Finding("sysfs", True, "/sys is mounted writable.")
+    detail = "/sys is not writable, so devices keep the kernel's read-ahead and cache mode."
+    return Finding("sysfs", False, detail, SYSFS_REMEDY)
 
 
 def _fuse() -> list[Finding]:

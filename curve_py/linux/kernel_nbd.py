@@ -26,6 +26,7 @@ from pyroute2.netlink.generic import AsyncGenericNetlinkSocket, GenericNetlinkSo
 
 from curve_py.errors import BusyError, CurveIoError, UnsupportedError
 from curve_py.linux import block_device
+from curve_py.linux.read_ahead import KERNEL_BYTES, set_read_ahead
 
 MAJOR = 43
 # How long a request waits for a connection before it fails. One that was sent already has no limit.
@@ -34,6 +35,8 @@ DEAD_CONNECTION_SECONDS = 600
 _CONNECT, _DISCONNECT, _RECONFIGURE = 1, 2, 3
 _VERSION = 1
 _DISCONNECT_ON_CLOSE = 2
+# With NBD_FLAG_SEND_FLUSH and _FUA the kernel would assume a write cache. Curve has none.
+_WRITE_CACHE_FLAGS = 1 << 2 | 1 << 3
 _LOOK_AGAIN_MS, _LOOK_AGAIN_MS_DEFAULT = 200, 30_000
 _SOCKET_BYTES = 1 << 20
 _TRIES_MAX = 100
@@ -136,7 +139,7 @@ def connect(number: int, uuid: str, size: int, flags: int, sector_bytes: int) ->
     fields = {
         "NBD_ATTR_SIZE_BYTES": 0,
         "NBD_ATTR_BLOCK_SIZE_BYTES": sector_bytes,
-        "NBD_ATTR_SERVER_FLAGS": flags,
+        "NBD_ATTR_SERVER_FLAGS": flags & ~_WRITE_CACHE_FLAGS,
         "NBD_ATTR_CLIENT_FLAGS": 0,
         "NBD_ATTR_DEAD_CONN_TIMEOUT": DEAD_CONNECTION_SECONDS,
     }
@@ -210,6 +213,7 @@ def disconnect(number: int) -> None:
 
 def restore(number: int) -> None:
     """After the device has gone: as others expect to find it."""
+    set_read_ahead(path_of(number), KERNEL_BYTES)
     with contextlib.suppress(CurveIoError):
         _look_again_after(number, _LOOK_AGAIN_MS_DEFAULT)
 

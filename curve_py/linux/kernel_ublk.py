@@ -117,7 +117,8 @@ def start(number: int, device_bytes: int, read_only: bool, sector_bytes: int) ->
         each // _KERNEL_SECTOR_BYTES
         for each in (_REQUEST_BYTES_MAX, _DISCARD_BYTES_MAX, device_bytes)
     )
-    parts = _BASIC.pack(read_only, logical, physical, physical, physical, request_max, sectors)
+    optimal = BLOCK_BYTES.bit_length() - 1
+    parts = _BASIC.pack(read_only, logical, physical, optimal, physical, request_max, sectors)
     parts += _DISCARD.pack(BLOCK_BYTES, discard_max, discard_max, 1)
     head = _HEAD.pack(_HEAD.size + len(parts), _BASIC_AND_DISCARD)
     _command(_SET_PARAMS, number, data=head + parts)

@@ -21,6 +21,7 @@ from pathlib import Path
 from curve_py.errors import BusyError, ConflictError, CurveIoError, UnsupportedError
 from curve_py.linux.device_users import describe_users
 from curve_py.linux.programs import run_program
+from curve_py.linux.read_ahead import read_ahead_kept, read_ahead_of, set_read_ahead
 from curve_py.luks.cryptsetup import LOAD_MODULE, cryptsetup, need_program
 from curve_py.luks.header import HEADER_BYTES, check_size, ensure_header
 from curve_py.luks.passphrase import Passphrase
@@ -93,12 +94,13 @@ def open_mapping(
     device: str, volume_uuid: str, passphrase: Passphrase, *, is_new: bool, read_only: bool
 ) -> Mapping:
     """Formats the volume first if it `is_new` (header.py). If it is open already, this checks the
-    passphrase and grows the mapping.
+    passphrase and grows the mapping. The mapping gets the read-ahead of `device`.
     """
     with _locked(device) as lock:
         if mapping := _mapping_over(device, volume_uuid):
             if mapping.size_bytes:
                 cryptsetup("open", "--test-passphrase", device, passphrase=passphrase)
+                set_read_ahead(mapping.device, read_ahead_of(device))
                 return grow_mapping(device, volume_uuid, passphrase)
             close_mapping(mapping)  # cryptsetup was killed before it had loaded the table
         check_size(os.lseek(lock, 0, os.SEEK_END))
@@ -109,6 +111,7 @@ def open_mapping(
         name = _name_of(volume_uuid, *_number_of(device))
         cryptsetup("open", *options, device, name, passphrase=passphrase, inherited=[lock])
         mapping = _need_mapping(device, volume_uuid)
+        set_read_ahead(mapping.device, read_ahead_of(device))
         if is_formatted:
             _clear_start(mapping)
         return mapping
@@ -122,7 +125,8 @@ def grow_mapping(device: str, volume_uuid: str, passphrase: Passphrase | None = 
     major, minor = _number_of(device)
     size_bytes = int(Path(f"/sys/dev/block/{major}:{minor}/size").read_text()) * 512
     if mapping.size_bytes + HEADER_BYTES < size_bytes:
-        cryptsetup("resize", mapping.name, passphrase=passphrase)
+        with read_ahead_kept(mapping.device):
+            cryptsetup("resize", mapping.name, passphrase=passphrase)
     return _need_mapping(device, volume_uuid)
 
 

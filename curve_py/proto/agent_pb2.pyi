@@ -30,7 +30,7 @@ DEVICE_STATE_LOST: DeviceState
 DEVICE_STATE_STARTING: DeviceState
 
 class Device(_message.Message):
-    __slots__ = ("volume_id", "volume_name", "volume_uuid", "device_type", "device", "major", "minor", "link", "size_bytes", "read_only", "shared", "state", "lost_reason", "attachment_id", "epoch", "attached_at_ms", "sector_bytes", "partitions", "persistent_link")
+    __slots__ = ("volume_id", "volume_name", "volume_uuid", "device_type", "device", "major", "minor", "link", "size_bytes", "read_only", "shared", "state", "lost_reason", "attachment_id", "epoch", "attached_at_ms", "sector_bytes", "partitions", "persistent_link", "read_ahead_bytes")
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_UUID_FIELD_NUMBER: _ClassVar[int]
@@ -50,6 +50,7 @@ class Device(_message.Message):
     SECTOR_BYTES_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     PERSISTENT_LINK_FIELD_NUMBER: _ClassVar[int]
+    READ_AHEAD_BYTES_FIELD_NUMBER: _ClassVar[int]
     volume_id: int
     volume_name: str
     volume_uuid: str
@@ -69,10 +70,11 @@ class Device(_message.Message):
     sector_bytes: int
     partitions: _containers.RepeatedScalarFieldContainer[str]
     persistent_link: str
-    def __init__(self, volume_id: _Optional[int] = ..., volume_name: _Optional[str] = ..., volume_uuid: _Optional[str] = ..., device_type: _Optional[_Union[DeviceType, str]] = ..., device: _Optional[str] = ..., major: _Optional[int] = ..., minor: _Optional[int] = ..., link: _Optional[str] = ..., size_bytes: _Optional[int] = ..., read_only: _Optional[bool] = ..., shared: _Optional[bool] = ..., state: _Optional[_Union[DeviceState, str]] = ..., lost_reason: _Optional[str] = ..., attachment_id: _Optional[int] = ..., epoch: _Optional[int] = ..., attached_at_ms: _Optional[int] = ..., sector_bytes: _Optional[int] = ..., partitions: _Optional[_Iterable[str]] = ..., persistent_link: _Optional[str] = ...) -> None: ...
+    read_ahead_bytes: int
+    def __init__(self, volume_id: _Optional[int] = ..., volume_name: _Optional[str] = ..., volume_uuid: _Optional[str] = ..., device_type: _Optional[_Union[DeviceType, str]] = ..., device: _Optional[str] = ..., major: _Optional[int] = ..., minor: _Optional[int] = ..., link: _Optional[str] = ..., size_bytes: _Optional[int] = ..., read_only: _Optional[bool] = ..., shared: _Optional[bool] = ..., state: _Optional[_Union[DeviceState, str]] = ..., lost_reason: _Optional[str] = ..., attachment_id: _Optional[int] = ..., epoch: _Optional[int] = ..., attached_at_ms: _Optional[int] = ..., sector_bytes: _Optional[int] = ..., partitions: _Optional[_Iterable[str]] = ..., persistent_link: _Optional[str] = ..., read_ahead_bytes: _Optional[int] = ...) -> None: ...
 
 class AttachDeviceRequest(_message.Message):
-    __slots__ = ("volume_name", "volume_id", "device_type", "read_only", "shared", "steal", "volume_uuid", "published", "migrate", "persist", "partitions")
+    __slots__ = ("volume_name", "volume_id", "device_type", "read_only", "shared", "steal", "volume_uuid", "published", "migrate", "persist", "partitions", "read_ahead_bytes")
     VOLUME_NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     DEVICE_TYPE_FIELD_NUMBER: _ClassVar[int]
@@ -84,6 +86,7 @@ class AttachDeviceRequest(_message.Message):
     MIGRATE_FIELD_NUMBER: _ClassVar[int]
     PERSIST_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    READ_AHEAD_BYTES_FIELD_NUMBER: _ClassVar[int]
     volume_name: str
     volume_id: int
     device_type: DeviceType
@@ -95,7 +98,8 @@ class AttachDeviceRequest(_message.Message):
     migrate: bool
     persist: bool
     partitions: bool
-    def __init__(self, volume_name: _Optional[str] = ..., volume_id: _Optional[int] = ..., device_type: _Optional[_Union[DeviceType, str]] = ..., read_only: _Optional[bool] = ..., shared: _Optional[bool] = ..., steal: _Optional[bool] = ..., volume_uuid: _Optional[str] = ..., published: _Optional[bool] = ..., migrate: _Optional[bool] = ..., persist: _Optional[bool] = ..., partitions: _Optional[bool] = ...) -> None: ...
+    read_ahead_bytes: int
+    def __init__(self, volume_name: _Optional[str] = ..., volume_id: _Optional[int] = ..., device_type: _Optional[_Union[DeviceType, str]] = ..., read_only: _Optional[bool] = ..., shared: _Optional[bool] = ..., steal: _Optional[bool] = ..., volume_uuid: _Optional[str] = ..., published: _Optional[bool] = ..., migrate: _Optional[bool] = ..., persist: _Optional[bool] = ..., partitions: _Optional[bool] = ..., read_ahead_bytes: _Optional[int] = ...) -> None: ...
 
 class DetachDeviceRequest(_message.Message):
     __slots__ = ("volume_name", "volume_id", "force", "stays_persistent")

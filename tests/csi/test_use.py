@@ -346,6 +346,14 @@ def test_a_volume_grows_by_itself_up_to_its_limit(node: CsiNode) -> None:
     node.delete(volume)
 
 
+def test_the_class_sets_the_read_ahead(node: CsiNode) -> None:
+    volume = node.create("ahead", MOUNT, 64 * MIB, readAhead="2Mi")
+    target = node.use(volume, MOUNT)
+    node.shell(f"test $(blockdev --getra $(findmnt -no SOURCE {target})) = 4096")
+    node.end_use(volume)
+    node.delete(volume)
+
+
 def test_what_was_deleted_is_given_back(node: CsiNode) -> None:
     volume = node.create("trimmed", MOUNT, trimInterval="1s")
     target = node.use(volume, MOUNT)

@@ -103,6 +103,16 @@ def look_at(device: pb.Device) -> None:
         raise RuntimeError(f"{found}")
 
 
+def set_read_ahead(agent: AgentClient) -> None:
+    agent.attach(volume_name="v", read_ahead_bytes=2 * MIB, seconds=STEP_SECONDS)
+
+
+def has_settings(device: pb.Device, **wanted: str) -> None:
+    queue = Path("/sys/block", Path(device.device).name, "queue")
+    found = {name: (queue / name).read_text().strip() for name in wanted}
+    assert found == wanted, found
+
+
 def discard(device: str) -> None:
     """Of 1 MiB in 4: the neighbours keep what they have."""
     data = os.urandom(4 * MIB)
@@ -307,6 +317,7 @@ def main() -> None:
         step("nbd is chosen", is_chosen)
         device = step("device", lambda: agent.attach(volume_name="v", seconds=STEP_SECONDS))
         step("size, 4 KiB blocks, identity", lambda: look_at(device))
+        step("read-ahead", lambda: set_read_ahead(agent))
         step("discard and zeroing", lambda: discard(device.device))
         step("mkfs", lambda: run("mkfs.ext4", "-q", device.device))
         step("mount", lambda: run("mount", device.device, str(MOUNT)))
@@ -325,11 +336,14 @@ def main() -> None:
                 lambda: agent.detach(volume_name="v", seconds=STEP_SECONDS), ConflictError
             ),
         )
+        kept = {"write_cache": "write through", "read_ahead_kb": "2048"}
+        step("the settings have survived", lambda: has_settings(device, **kept))
         step("unmount", lambda: run("umount", str(MOUNT)))
         step("no detach while a process has it open", lambda: is_held(agent, device.device))
         step("fsck", lambda: run("e2fsck", "-f", "-n", device.device))
         step("detach", lambda: agent.detach(volume_name="v", seconds=STEP_SECONDS))
         step("nothing is left", nothing_left)
+        step("the read-ahead is reset", lambda: has_settings(device, read_ahead_kb="128"))
         step("read-only", lambda: read_only(agent))
         step("512-byte sectors", lambda: small_sectors(cluster, agent, pb.DEVICE_TYPE_NBD))
         step("no error in the kernel's log", no_errors_before_theft)

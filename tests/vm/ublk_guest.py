@@ -59,6 +59,8 @@ def attach_partitioned(cluster: Cluster, agent: AgentClient) -> pb.Device:
     sizes = run("blockdev", "--getsize64", "--getss", device.device).split()
     assert sizes == [str(256 * MIB), "4096"], sizes
     assert not list(entry_of(device).glob("ublkb*"))
+    common.has_settings(device, optimal_io_size="65536", read_ahead_kb="128")
+    common.set_read_ahead(agent)
     assert "[none]" in (entry_of(device) / "queue/scheduler").read_text()
     return device
 
@@ -274,6 +276,8 @@ def main() -> None:
         }.items():
             step(f"under fio: {title}", lambda action=action: under_load(device, action))
         step("no detach while mounted", lambda: refused(lambda: detach(agent), ConflictError))
+        kept = {"write_cache": "write through", "read_ahead_kb": "2048"}
+        step("the settings have survived", lambda: common.has_settings(device, **kept))
         step("unmount", lambda: run("umount", str(MOUNT)))
         step("no detach while it is open", lambda: common.is_held(agent, device.device))
         step("no detach under a loop device", lambda: held_by_loop_device(agent, device))

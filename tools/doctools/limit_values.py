@@ -25,7 +25,7 @@ from curve_py.discovery.host_layout import DISKS_MAX, STORES_PER_DISK_MAX
 from curve_py.host.disks import _DEVICE_BYTES_MIN
 from curve_py.host.memory_check import RESERVED_BYTES
 from curve_py.jobs.stalls import STALL_SECONDS
-from curve_py.linux import kernel_ublk
+from curve_py.linux import kernel_ublk, read_ahead
 from curve_py.luks import header, passphrase
 from curve_py.rules import memory_budget, store_memory
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
@@ -206,6 +206,7 @@ def _nodes() -> dict[str, str]:
         "changed_ranges": count(RANGES_MAX),
         "ext4_bytes_min": format_size(capacity._LEAST_BYTES["ext4"]),
         "mkfs_characters": count(mkfs_options.CHARACTERS_MAX),
+        "read_ahead": format_size(read_ahead.BYTES_MAX),
         "ublk_held": format_size(constant("export/ublk_export.h", "kHeldBytesMax")),
         "ublk_request": format_size(kernel_ublk._REQUEST_BYTES_MAX),
         "ublk_requests": count(kernel_ublk.QUEUE_DEPTH - 1),  # as node_agent/ublk_kind.py sets it

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import mmap
 from contextlib import nullcontext
 from enum import StrEnum
 from pathlib import Path
@@ -23,6 +24,7 @@ from curve_py.cli.volume import encryption
 from curve_py.cli.volume.fields import device_fields
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import InvalidError
+from curve_py.linux.read_ahead import parse_read_ahead
 from curve_py.local.agent import LocalAgent
 from curve_py.local.exports import Exports
 from curve_py.local.node_access import attach_device
@@ -70,6 +72,12 @@ def run(
     partitions: Annotated[
         bool, typer.Option("--partitions", help="Show its partitions, or read its table again.")
     ] = False,
+    read_ahead: Annotated[
+        str | None,
+        typer.Option(
+            metavar="SIZE", help="How far the kernel reads ahead; 4MiB suits large files."
+        ),
+    ] = None,
     key_file: Annotated[
         Path | None,
         typer.Option(
@@ -95,6 +103,7 @@ def run(
             "--persist and --partitions do not decrypt, because the agent never gets a passphrase.",
             "Attach it once with --key-file alone. Then use --raw --persist, and /etc/crypttab.",
         )
+    read_ahead_bytes = None if read_ahead is None else parse_read_ahead(read_ahead)
     passphrase = read_passphrase(key_file) if key_file else None
     directory = ClusterDirectory(dir)
     directory.load()
@@ -104,6 +113,7 @@ def run(
     chosen |= {"--migrate": migrate, "--persist": persist, "--partitions": partitions}
     options += [option for option, is_given in chosen.items() if is_given]
     options += ["--key-file", str(key_file)] if key_file else []
+    options += ["--read-ahead", read_ahead] if read_ahead else []
     with LocalAgent(directory).ensure("volume", "attach", name, *options) as agent:
         if not any(device.volume_name == name for device in agent.list().devices):
             check_attachable(directory, name)
@@ -121,6 +131,7 @@ def run(
                     migrate=migrate,
                     persist=persist,
                     partitions=partitions,
+                    read_ahead_bytes=read_ahead_bytes,
                 )
 
         if passphrase:
@@ -145,6 +156,10 @@ def run(
             fields = device_fields(attach())
     output, link = Output(json), fields["persistent_link"]
     output.result({"device": fields}, link if persist else fields["device"])
+    if read_ahead_bytes is not None:
+        in_pages = read_ahead_bytes - read_ahead_bytes % mmap.PAGESIZE
+        if fields["read_ahead_bytes"] != in_pages:
+            output.note("The agent could not set the read-ahead. It needs a writable /sys.")
     if partitions:
         output.note(f"Partitions: {' '.join(fields['partitions']) or 'none'}")
     if persist:

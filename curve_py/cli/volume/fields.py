@@ -62,6 +62,7 @@ def attachment_fields(attachment: AttachmentInfo) -> dict[str, Any]:
 
 def device_fields(device: pb.Device) -> dict[str, Any]:
     """As in docs/reference/cli.md."""
+    has_read_ahead = device.HasField("read_ahead_bytes")
     return {
         "volume_id": device.volume_id,
         "volume": device.volume_name,
@@ -80,4 +81,5 @@ def device_fields(device: pb.Device) -> dict[str, Any]:
         "sector_bytes": device.sector_bytes,
         "partitions": list(device.partitions),
         "persistent_link": device.persistent_link,
+        "read_ahead_bytes": device.read_ahead_bytes if has_read_ahead else None,
     }

@@ -17,6 +17,7 @@ from curve_py.client.agent.calls import (
     Attempts,
     check_understood,
 )
+from curve_py.linux.read_ahead import parse_read_ahead
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto.agent_pb2_grpc import NodeAgentStub
 from curve_py.user_files import expand_home
@@ -54,9 +55,12 @@ class AgentClient:
         migrate: bool = False,
         persist: bool = False,
         partitions: bool = False,
+        read_ahead_bytes: int | None = None,
         seconds: float = ATTACH_SECONDS,
     ) -> pb.Device:
         """Attaches the volume, and returns its device once that is ready for I/O."""
+        if read_ahead_bytes is not None:
+            read_ahead_bytes = parse_read_ahead(read_ahead_bytes)
         request = pb.AttachDeviceRequest(
             volume_name=volume_name,
             volume_id=volume_id,
@@ -69,8 +73,9 @@ class AgentClient:
             migrate=migrate,
             persist=persist,
             partitions=partitions,
+            read_ahead_bytes=read_ahead_bytes,
         )
-        if migrate or persist or partitions:
+        if migrate or persist or partitions or read_ahead_bytes is not None:
             check_understood(request, self.list())
         device: pb.Device = self._call("Attach", request, seconds)
         return device

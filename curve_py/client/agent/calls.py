@@ -27,11 +27,15 @@ CHANNEL_OPTIONS = channel_options(first_pause_ms=50, pause_ms_max=500)
 
 def check_understood(request: pb.AttachDeviceRequest, agent: pb.ListDevicesResponse) -> None:
     """An older agent would ignore these fields, and might fence the guest that is to migrate."""
-    if agent.version in ("", "0.2.0"):
+    if request.HasField("read_ahead_bytes") and agent.version in ("", "0.2.0", "0.3.0"):
+        option = "read-ahead"
+    elif agent.version in ("", "0.2.0"):
         option = next(each for each in _NEWER_FIELDS if getattr(request, each))
-        raise UnsupportedError(
-            f"The node agent is too old for --{option}.", "Restart it with: curve upgrade"
-        )
+    else:
+        return
+    raise UnsupportedError(
+        f"The node agent is too old for --{option}.", "Restart it with: curve upgrade"
+    )
 
 
 class Attempts:

@@ -80,6 +80,7 @@ void identify_namespace(const View& view, std::span<std::byte> page) {
   store(page, 66, last_of(kSectorBytes));                    // NPWA
   store(page, 68, last_of(kBlockBytes));                     // NPDG
   store(page, 70, last_of(kBlockBytes));                     // NPDA
+  store(page, 72, last_of(kBlockBytes));                     // NOWS
   store<uint32_t>(page, 92, is_multipath ? kAnaGroup : 0);   // ANAGRPID
   store<uint8_t>(page, 99, view.read_only);                  // NSATTR
   store(page, 104, view.config.uuid);                        // NGUID

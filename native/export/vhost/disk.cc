@@ -49,6 +49,7 @@ std::array<std::byte, kConfigBytesMax> Disk::config() const {
   config.seg_max = kSegmentsMax;
   config.blk_size = options_.sector_bytes;
   config.min_io_size = kSectorBytes / options_.sector_bytes;
+  config.opt_io_size = kBlockBytes / options_.sector_bytes;
   config.physical_block_exp = std::countr_zero(kSectorBytes / options_.sector_bytes);
   config.num_queues = kQueuesMax;
   config.max_discard_sectors = config.max_write_zeroes_sectors = kClearedSectorsMax;

@@ -8,6 +8,7 @@ TEST_F(Vhost, CountsSectorsOf512BytesAndAnnouncesNoWriteCache) {
   start();
   EXPECT_EQ(uint64_t{front->config().capacity}, kVolumeBytes / 512);
   EXPECT_EQ(uint32_t{front->config().blk_size}, 4096u);
+  EXPECT_EQ(uint32_t{front->config().opt_io_size}, 16u);
   EXPECT_FALSE(features & (bit(VIRTIO_BLK_F_FLUSH) | bit(VIRTIO_BLK_F_CONFIG_WCE)));
   const std::string data(4096, 'a');
   EXPECT_EQ(run(write(8, data)), kOk);

@@ -271,3 +271,23 @@ async def test_a_volume_is_visited_only_when_it_may_need_something(
         await eventually_async(lambda: not upkeep.tasks())
         assert world.backing_file.await_count == expected, now
     assert len(world.trims) == ("trimInterval" in parameters)
+
+
+@pytest.mark.parametrize(
+    ("parameters", "behind", "times"),
+    [({"readAhead": "1Mi"}, 1, 2), ({"readAhead": "1Mi"}, 2, 0), ({}, 1, 0)],
+)
+async def test_an_nvme_device_gets_its_read_ahead_again(world, parameters, behind, times):
+    device = world._device(1)
+    device.device, device.major, device.minor = "/dev/nvme0n1", 259, behind
+    nvme = SimpleNamespace(majors=(259,), all=AsyncMock(side_effect=lambda: [device]))
+    labels = {LABEL_REQUEST: json.dumps({"parameters": parameters})}
+    world.call, world.set_read_ahead = AsyncMock(return_value=pb.Volume(labels=labels)), AsyncMock()
+    world.mounts_ = []
+    upkeep = Upkeep(world, Devices(world, world, nvme), world, InFlight(), 10, CollectorRegistry())
+    for _ in range(2):
+        await upkeep.look()
+        await asyncio.gather(*upkeep.tasks())
+    calls = [each.args for each in world.set_read_ahead.await_args_list]
+    assert calls == [("/dev/nvme0n1", 1 << 20)] * times
+    assert world.call.await_count == 1

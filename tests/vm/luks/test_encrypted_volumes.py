@@ -133,11 +133,13 @@ def test_a_file_system_from_an_interrupted_first_use_to_its_copies(bed, node):
 
 @pytest.mark.parametrize("transport", ["agent", "nvme-tcp"])
 def test_a_raw_device_grows_discards_and_can_be_read_only(bed, node, transport):
-    volume = claim(bed, f"raw-{transport}", "block", 4, transport, mode="MULTI_NODE_MULTI_WRITER")
+    more = {"mode": "MULTI_NODE_MULTI_WRITER", "readAhead": "2Mi"}
+    volume = claim(bed, f"raw-{transport}", "block", 4, transport, **more)
     volume.mount()
     assert size_of(node, volume.path) == volume.total_bytes() == 4 * MIB
     volume.expand(8 * MIB)
     assert size_of(node, volume.path) == 8 * MIB
+    assert int(node.shell(f"blockdev --getra {volume.path}")) * 512 == 2 * MIB
     node.shell(f"blkdiscard {volume.path}")
     assert stored(bed, volume.name).count(0, 16 * MIB) == 8 * MIB
     write(node, volume.path)
@@ -156,13 +158,16 @@ def test_a_raw_device_grows_discards_and_can_be_read_only(bed, node, transport):
 
 def test_a_key_file_opens_grows_and_closes_a_volume(bed, node):
     bed.curve("volume create manual 16MiB --encrypted")
-    device = json.loads(curve(bed, node, f"attach manual --key-file {KEY} --json"))["device"]
+    attach = f"attach manual --key-file {KEY} --read-ahead 2MiB --json"
+    device = json.loads(curve(bed, node, attach))["device"]
     path = device["device"]
     assert size_of(node, path) == device["size_bytes"] == 16 * MIB
     node.shell(f"mkfs.ext4 -q {path}; mount {path} /var/tmp/mnt")
     write(node, "/var/tmp/mnt/file")
     curve(bed, node, "resize manual 32MiB")
     assert size_of(node, path) == 32 * MIB
+    queue = "/sys/dev/block/$(mountpoint -d /var/tmp/mnt)/queue"
+    assert node.shell(f"cd {queue}; cat read_ahead_kb write_cache") == "2048\nwrite through\n"
     with pytest.raises(programs.FailedError, match="Unmount it"):
         curve(bed, node, "detach manual")
     node.shell("umount /var/tmp/mnt")

@@ -97,7 +97,7 @@ def cut_off(node, gateways):
 
 
 def test_a_file_system_grows_fails_over_and_is_fenced(bed, gateways, node, claim):
-    volume = claim("ext4")
+    volume = claim("ext4", readAhead="2Mi")
     for _ in range(2):
         volume.mount()
     wait_for_both_paths(node)
@@ -109,6 +109,8 @@ def test_a_file_system_grows_fails_over_and_is_fenced(bed, gateways, node, claim
 
     active_first(bed, gateways, volume)[0].kill()
     write(node, f"{volume.path}/after")
+    read_ahead = f"cat /sys/dev/block/$(mountpoint -d {volume.path})/bdi/read_ahead_kb"
+    eventually_in_guest(lambda: int(node.shell(read_ahead)) == 2048, "read-ahead", pause_seconds=1)
     volume.wait_for_condition("in order")
 
     volume.unpublish()

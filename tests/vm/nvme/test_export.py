@@ -21,6 +21,9 @@ def test_a_discovered_subsystem_is_the_volume(bed, volume, host):
     disk = host.disk(target.nqn)
     assert disk.attribute("wwid") == f"uuid.{bed.cluster.volumes().get(volume).uuid}"
     assert disk.size_bytes() == VOLUME_BYTES
+    assert disk.attribute("queue/write_cache") == "write through"
+    assert disk.attribute("queue/optimal_io_size") == "65536"
+    assert int(disk.attribute("queue/max_sectors_kb")) > 64
     data = os.urandom(MIB)
     disk.write(data, VOLUME_BYTES - MIB)
     host.disconnect_all()
