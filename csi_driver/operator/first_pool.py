@@ -33,6 +33,7 @@ def create_first_pool(
             if pool := next((each for each in status.pools if each.name == request.name), None):
                 _apply_settings(client, pool, request.settings)
                 _apply_counts(client, pool, request, accept_risk)
+                _apply_locality(client, pool, request.locality)
                 return
             up = sum(server.state == pb.CHUNKSERVER_STATE_UP for server in status.chunkservers)
             stragglers_deadline = stragglers_deadline or time.monotonic() + _STRAGGLER_SECONDS
@@ -41,6 +42,7 @@ def create_first_pool(
                 pool = client.call("CreatePool", request)
                 _log.info("created the pool", extra={"pool": request.name})
                 _apply_settings(client, pool, request.settings)  # An older leader ignores them.
+                _apply_locality(client, pool, request.locality)
                 return
         except ExistsError:
             return
@@ -55,6 +57,14 @@ def _apply_settings(client: MetaClient, pool: pb.Pool, settings: pb.PoolSettings
     if not are_in_force(settings, pool):
         client.call("UpdatePool", pb.UpdatePoolRequest(name=pool.name, settings=settings))
         _log.info("changed the pool's settings", extra={"pool": pool.name})
+
+
+def _apply_locality(client: MetaClient, pool: pb.Pool, locality: str) -> None:
+    if locality not in ("", pool.locality or "off"):
+        update = pb.UpdatePoolRequest(name=pool.name, locality=locality)
+        if not pool.locality or not client.call("UpdatePool", update).locality:
+            raise UnavailableError("The leading metaserver is too old for locality.")
+        _log.info("changed the pool's locality", extra={"pool": pool.name})
 
 
 def _apply_counts(

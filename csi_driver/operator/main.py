@@ -132,7 +132,7 @@ def _parser() -> argparse.ArgumentParser:
     pool.add_argument("--name", default="default")
     pool.add_argument("--accept-risk", action="store_true")
     pool.add_argument("--failure-domain", default="")
-    for flag in ("disk-class", "quota", "overcommit", "trash-time"):
+    for flag in ("disk-class", "quota", "overcommit", "trash-time", "locality"):
         pool.add_argument(f"--{flag}")
     return parser
 
@@ -326,6 +326,7 @@ def _create_pool(given: argparse.Namespace) -> int:
         replica_count=given.replicas,
         failure_domain=given.failure_domain,
         settings=pool_settings(given.disk_class, given.quota, given.overcommit, given.trash_time),
+        locality=given.locality,
     )
     with MetaClient(
         parse_addresses(given.metaserver), Credential.load(given.secret_file)

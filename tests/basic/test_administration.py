@@ -76,6 +76,21 @@ def test_limits_refuse_growth_and_are_reported(client, curve):
     assert "pool_near_limit" not in codes(client)
 
 
+def test_locality_is_set_and_shown(client, curve, monkeypatch):
+    assert "locality host" in curve("pool create near --copysets 1 --locality Host")
+    assert "off, zone or host" in curve("pool update near --locality rack", fails=True)
+    assert "locality" not in curve("pool update near --locality none")
+    for value in ("zone", ""):  # The chart's empty value leaves the setting as it is.
+        of_chart = pb.CreatePoolRequest(name="near", locality=value)
+        create_first_pool(client.client, of_chart, 3, BOUND_SECONDS)
+        assert client.pools()[-1].locality == "zone"
+    fill(client, "placed", "near")
+    monkeypatch.setenv("CURVE_HOST", "diskless")
+    monkeypatch.setenv("CURVE_ZONE", "eu-1b")
+    with client.volumes().open("placed"):
+        assert "diskless eu-1b" in " ".join(curve("volume attachments --wide").split())
+
+
 def test_the_rest_api_has_the_verbs(client, curve):
     link = json.loads(curve("dashboard --json"))
     root, headers = f"{link['addresses'][0]}/api/v1", {"Authorization": f"Bearer {link['token']}"}
@@ -86,8 +101,10 @@ def test_the_rest_api_has_the_verbs(client, curve):
             assert answer.is_success, answer.text
             return answer.content and answer.json()
 
-        api("POST /pools", name="web", copyset_count=1, overcommit=2)
-        pool = api("PATCH /pools/web", trash_time="1h")
+        pool = api("POST /pools", name="web", copyset_count=1, overcommit=2, locality="host")
+        assert pool["locality"] == "host"
+        pool = api("PATCH /pools/web", trash_time="1h", locality="off")
+        assert pool["locality"] == "off"
         assert (pool["overcommit_percent"], pool["trash_seconds"]) == (200, 3600)
         volume_id = api("POST /volumes", name="a", size=MIB, pool="web")["volume_id"]
         api("POST /volumes/a/rename", name="b")

@@ -310,7 +310,9 @@ def test_an_agent_is_killed_while_devices_come_and_go(cluster: RunningCluster, n
             cluster.run("volume", "delete", name, "--force")
 
 
-def test_a_new_worker_is_put_in_place_by_a_signal(node: Node, volume: str) -> None:
+def test_a_new_worker_is_put_in_place_by_a_signal(
+    cluster: RunningCluster, node: Node, volume: str
+) -> None:
     device = node.agent.attach(volume_name=volume).device
     before = node.worker
     node.holder.send_signal(signal.SIGHUP)
@@ -319,6 +321,8 @@ def test_a_new_worker_is_put_in_place_by_a_signal(node: Node, volume: str) -> No
     eventually(
         lambda: node.answers() and node.state(volume) == pb.DEVICE_STATE_SERVING, "not served"
     )
+    with cluster.connect() as client:
+        assert [each.host for each in client.volumes().get(volume).attachments] == ["node-a"]
     assert node.agent.detach(volume_name=volume)
 
 

@@ -299,8 +299,13 @@ def test_a_failed_load_says_so_and_is_retried(page, cluster, tmp_path):
 def test_pools_shares_and_the_trash(page, cluster):
     root = cluster.root
     follow(page, "Pools")
-    act(page, "Limits default", "1TiB", "", "2 days")
-    expect(row(page, "default")).to_contain_text("1 TiB2d")
+    act(page, "Settings default", "1TiB", "", "2 days")
+    expect(row(page, "default")).to_contain_text("1 TiB2doff")
+    for locality in ("host", "off"):
+        button(page, "Settings default").click()
+        page.locator("dialog").get_by_label("Locality").select_option(locality)
+        button(page, "Save").click()
+        expect(row(page, "default")).to_contain_text(f"1 TiB2d{locality}")
     act(page, "Create pool", "spare")
     button(page, "Sort by Name").click()
     button(page, "Sort by Name").click()

@@ -515,6 +515,21 @@ def test_an_alert_can_be_left_out():
     assert every.keys() - kept.keys() == {"CurveReplicasShareServer"}
 
 
+@pytest.mark.parametrize(("given", "flags"), [("", []), ("zone", ["zone"]), (False, ["off"])])
+def test_the_locality_of_each_pool_reaches_the_job(given, flags):
+    values = {"pool": {"locality": given}, "pools": [{"name": "more", "locality": given}]}
+    first, second = pods(render(values))["curve-pool"]["containers"]
+    for args in (first["args"], second["args"]):
+        assert [each.partition("=")[2] for each in args if "locality" in each] == flags
+
+
+def test_clients_without_an_agent_name_their_node():
+    found = pods(render({"gateways": {"enabled": True}}))
+    host = {"name": "CURVE_HOST", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}
+    for name in ("curve-gateway", "curve-worker"):
+        assert host in found[name]["containers"][0]["env"]
+
+
 def test_only_the_pool_settings_that_are_given_reach_the_job():
     def arguments(**pool):
         return set(pods(render({"pool": pool}))["curve-pool"]["containers"][0]["args"])

@@ -96,7 +96,7 @@ def _settings_of(running):
         return (
             {file.name: file.read_text() for file in running.directory.glob("etc/*")},
             (pool.name, pool.copyset_count, pool.replica_count, pool.disk_class),
-            (pool.quota_bytes, pool.overcommit_percent, pool.trash_seconds),
+            (pool.quota_bytes, pool.overcommit_percent, pool.trash_seconds, pool.locality),
             client.backups().metadata_schedule(),
             client.gateways().list().gateways,
             client.keys().list(),

@@ -25,7 +25,7 @@ from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import UnavailableError
 from curve_py.types import ACTIVITY_VOLUMES_MAX
 
-_COLUMNS = ("reads/s", "writes/s", "r MiB/s", "w MiB/s", "r ms", "w ms")
+_COLUMNS = ("reads/s", "writes/s", "r MiB/s", "w MiB/s", "r ms", "w ms", "near")
 _OTHER_LINES = 6  # of a screen, beside the rows of volumes and disks
 
 
@@ -57,8 +57,9 @@ def run(
 ) -> None:
     """Show the busiest volumes and disks, live, until Ctrl-C.
 
-    The chunkservers count the requests that they answer as leaders. A disk's figures therefore lack
-    replication, and latencies lack the client and its network. With --json or into a pipe, it
+    The chunkservers count the clients' requests that they answer. A disk's figures therefore lack
+    replication, and latencies lack the client and its network. In pools with locality, `near` is
+    the share that was answered in the client's zone or on its host. With --json or into a pipe, it
     prints one reading, of at most 1,000 volumes.
     """
     names = Names(ClusterDirectory(dir))
@@ -123,4 +124,5 @@ def _cells(rates: IoRates) -> list[str]:
             f"{us / 1000:.2f}" if us else "-"
             for us in (rates.read_latency_us, rates.write_latency_us)
         ),
+        "-" if rates.near_percent is None else f"{rates.near_percent:.0f}%",
     ]

@@ -12,6 +12,7 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.pool.settings import (
     DiskClassOption,
+    LocalityOption,
     OvercommitOption,
     QuotaOption,
     TrashTimeOption,
@@ -54,6 +55,7 @@ def run(
     quota: QuotaOption = None,
     overcommit: OvercommitOption = None,
     trash_time: TrashTimeOption = None,
+    locality: LocalityOption = None,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -70,6 +72,7 @@ def run(
             quota=quota,
             overcommit=overcommit,
             trash_time=trash_time,
+            locality=locality,
         )
     Output(json).result(
         {"pool": asdict(pool)},

@@ -31,6 +31,14 @@ OvercommitOption = Annotated[
 TrashTimeOption = Annotated[
     str | None, typer.Option(metavar="T", help="Keep deleted volumes for this time, like 7d.")
 ]
+LocalityOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="off|zone|host",
+        help="Serve clients from replicas in their zone, or on their host. A new pool on several "
+        "hosts has it on.",
+    ),
+]
 
 
 def settings_text(pool: PoolInfo) -> str:
@@ -40,6 +48,7 @@ def settings_text(pool: PoolInfo) -> str:
         (pool.quota_bytes, f"quota {format_size(pool.quota_bytes)}"),
         (pool.overcommit_percent, f"overcommit {pool.overcommit_percent} %"),
         (pool.trash_seconds, f"trash time {format_duration(pool.trash_seconds)}"),
+        (pool.locality != "off", f"locality {pool.locality}"),
     )
     return ", ".join(text for value, text in parts if value)
 

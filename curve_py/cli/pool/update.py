@@ -11,6 +11,7 @@ from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.pool.settings import (
     DiskClassOption,
+    LocalityOption,
     OvercommitOption,
     QuotaOption,
     TrashTimeOption,
@@ -33,10 +34,11 @@ def run(
     quota: QuotaOption = None,
     overcommit: OvercommitOption = None,
     trash_time: TrashTimeOption = None,
+    locality: LocalityOption = None,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Change a pool's replica count, failure domain, disk class, limits or trash time.
+    """Change a pool's replica count, failure domain, disk class, limits, trash time or locality.
 
     A setting that is left out stays, and the value `none` removes one. Replicas follow in the
     background, while the volumes stay in use.
@@ -48,6 +50,7 @@ def run(
             quota=quota,
             overcommit=overcommit,
             trash_time=trash_time,
+            locality=locality,
             replica_count=replicas,
             failure_domain=failure_domain,
             accept_risk=accept_risk,

@@ -36,6 +36,8 @@ def run(
             a.attachment_id,
             str(a.mode),
             a.node_id or a.holder,
+            a.host or "-",
+            a.zone or "-",
             _shown(device_of.get(a.attachment_id)),
         )
         for volume in volumes
@@ -43,12 +45,13 @@ def run(
     ]
     known = {a.attachment_id for volume in volumes for a in volume.attachments}
     rows += [
-        (device.volume_name, device.attachment_id, "-", "-", _shown(device))
+        (device.volume_name, device.attachment_id, "-", "-", "-", "-", _shown(device))
         for device in devices
         if device.attachment_id not in known
     ]
     rows += [
-        (m.volume_name, "-", "-", "-", f"{m.link} is missing. {m.reason}") for m in listed.missing
+        (m.volume_name, "-", "-", "-", "-", "-", f"{m.link} is missing. {m.reason}")
+        for m in listed.missing
     ]
     Output(json, wide).table(
         {
@@ -63,7 +66,7 @@ def run(
                 for m in listed.missing
             ],
         },
-        ("volume", "#id", "mode", "attached by", "device here"),
+        ("volume", "#id", "mode", "attached by", "+host", "+zone", "device here"),
         rows,
         empty="No volume is attached.",
     )

@@ -89,7 +89,7 @@ def update_pool(
 
 
 def _is_ignored(locality: str | None, pool: pb.Pool) -> bool:
-    return not pool.locality and (locality or "off").strip().lower() != "off"
+    return not pool.locality and (locality or "off").strip().lower() not in ("off", "none")
 
 
 def _check_knows_locality(locality: str | None, *answers: pb.Pool) -> None:

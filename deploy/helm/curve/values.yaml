@@ -156,6 +156,9 @@ pool:
   overcommit: ""
   # How long the volume of a deleted claim stays in the trash, such as 7d.
   trashTime: ""
+  # Serve Pods from replicas in their `zone` or on their `host`, or `off`. Empty leaves an existing pool
+  # as it is, and turns locality on for a new pool on several nodes.
+  locality: ""
 
 # Further pools, such as `[{name: fast, diskClass: nvme}]`. Each takes the keys of `pool` except `create`.
 # A StorageClass selects one by its parameter `pool`. A pool that you take off the list stays.

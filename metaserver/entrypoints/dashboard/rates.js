@@ -11,6 +11,7 @@ import { useEffect, useState } from "./libraries.js";
  * @property {number} write_bytes_per_second
  * @property {number} read_latency_us
  * @property {number} write_latency_us
+ * @property {number | null} [near_percent]
  */
 /** @typedef {{atMs: number, rates: IoRates | null}} Sample Null marks a gap. */
 

@@ -19,9 +19,10 @@ _log = logging.getLogger(__name__)
 
 
 def locality_of(text: str) -> Locality | None:
-    """Raises InvalidError."""
+    """Takes "none" too, as the pool's other settings do. Raises InvalidError."""
+    word = text.strip().lower()
     try:
-        return Locality(text.strip().lower()) if text else None
+        return Locality("off" if word == "none" else word) if text else None
     except ValueError:
         raise InvalidError(f"{text[:40]!r} is no locality.", "Use off, zone or host.") from None
 

@@ -39,6 +39,7 @@ class PoolSettings(_CommonSettings):
     replica_count: shapes.Count | None = None
     failure_domain: Literal["", "zone", "server", "chunkserver"] = ""
     accept_risk: bool = False
+    locality: Literal["off", "zone", "host", "none"] | None = None
 
 
 class NewPool(_CommonSettings):
@@ -47,6 +48,7 @@ class NewPool(_CommonSettings):
     copyset_count: shapes.Count | None = None
     failure_domain: Literal["", "zone", "server", "chunkserver"] = ""
     auto_grow: bool | None = None
+    locality: Literal["off", "zone", "host", "none"] | None = None
 
 
 @router.get("/pools")

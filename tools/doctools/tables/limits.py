@@ -71,7 +71,7 @@ def _volumes() -> Rows:
         ("Replicas of a pool", f"1 to {types.POOL_REPLICAS_MAX}"),
         ("Copysets of a pool", f"a power of two, at most {types.COPYSETS_MAX:,}"),
         ("Name of a volume or pool", f"at most {types.NAME_CHARACTERS_MAX} characters"),
-        ("Name of a node", f"at most {types.NODE_CHARACTERS_MAX} characters"),
+        ("Name of a node, host or zone", f"at most {types.NODE_CHARACTERS_MAX} characters"),
         (
             "Labels of a volume",
             f"at most {LABELS_MAX}, with {LABELS_CHARACTERS_MAX:,} characters in all",

@@ -56,6 +56,11 @@ spec:
             - {{ printf "--%s=%v" (kebabcase $key) $value | quote }}
             {{- end }}
             {{- end }}
+            {{- if kindIs "bool" .locality }}{{/* YAML reads an unquoted off as false. */}}
+            - --locality=off
+            {{- else if .locality }}
+            - --locality={{ .locality | replace "none" "off" }}
+            {{- end }}
             {{- include "curve.metaserverFlags" $ | nindent 12 }}
           securityContext:
             allowPrivilegeEscalation: false

@@ -1,10 +1,10 @@
-// The view Pools: the space that each uses and has promised, and its limits.
+// The view Pools: the space that each uses and has promised, and its settings.
 
 import { Action } from "../actions.js";
 import * as api from "../api.js";
 import { interval, size } from "../format.js";
 import { html } from "../libraries.js";
-import { Field, Optional } from "../widgets/dialog.js";
+import { Field, Optional, Select } from "../widgets/dialog.js";
 import { Fill, State } from "../widgets/indicators.js";
 import {
   actionColumn,
@@ -30,13 +30,23 @@ const limitFields = (hints) => html`
   <${Optional} label="Overcommitment" name="overcommit" placeholder=${hints.overcommit} />
   <${Optional} label="Trash time" name="trash_time" placeholder=${hints.trash_time} />`;
 
+const LOCALITIES = [
+  ["zone", "zone: replicas in the client's zone"],
+  ["host", "host: replicas on its host, then in its zone"],
+  ["off", "off"],
+];
+
+/** @param {string} unset The text of the choice that sends no value. */
+const localityField = (unset) =>
+  html`<${Select} label="Locality" name="locality" options=${[["", unset], ...LOCALITIES]} />`;
+
 /** @param {Record<string, string>} values */
 const filled = (values) => Object.fromEntries(Object.entries(values).filter(([, text]) => text));
 
 /** @param {api.Answer} pool */
 function summary(pool) {
   const { quota, overcommit, trash_time } = limitsOf(pool);
-  return `Pool ${pool.name} has quota ${quota}, overcommitment ${overcommit}, trash time ${trash_time}.`;
+  return `Pool ${pool.name} has quota ${quota}, overcommitment ${overcommit}, trash time ${trash_time}, locality ${pool.locality}.`;
 }
 
 /** @type {() => Form} */
@@ -47,7 +57,8 @@ const create = () => ({
   fields: html`
     <${Field} label="Name" name="name" />
     <${Optional} label="Disk class" name="disk_class" placeholder="such as nvme" />
-    ${limitFields({ quota: "such as 10TiB", overcommit: "such as 150%", trash_time: "such as 7d" })}`,
+    ${limitFields({ quota: "such as 10TiB", overcommit: "such as 150%", trash_time: "such as 7d" })}
+    ${localityField("on if it has several hosts")}`,
   verb: "Create",
   submit: async (values) => summary(await api.createPool(filled(values))),
 });
@@ -55,9 +66,9 @@ const create = () => ({
 /** @type {(pool: api.Answer) => Form} */
 const change = (pool) => ({
   needs: "update_pool",
-  title: `Limits of ${pool.name}`,
+  title: `Settings of ${pool.name}`,
   explanation: 'An empty field leaves its setting as it is, and "none" removes the setting.',
-  fields: limitFields(limitsOf(pool)),
+  fields: html`${limitFields(limitsOf(pool))}${localityField(`leave it at ${pool.locality}`)}`,
   verb: "Save",
   submit: async (values) => summary(await api.updatePool(pool.name, filled(values))),
 });
@@ -106,9 +117,10 @@ const columnsWith = (chunkservers) => [
   sizeColumn("Provisioned", "provisioned_bytes"),
   { ...sizeColumn("Quota", "quota_bytes"), cell: (pool) => limitsOf(pool).quota },
   { ...countColumn("Trash time", "trash_seconds"), cell: (pool) => limitsOf(pool).trash_time },
+  textColumn("Locality", "locality"),
   actionColumn(
     (pool) => html`
-      <${Action} of=${pool.name} form=${change(pool)}>Limits<//>
+      <${Action} of=${pool.name} form=${change(pool)}>Settings<//>
       <${Action} of=${pool.name} form=${remove(pool)}>Delete<//>`,
   ),
 ];

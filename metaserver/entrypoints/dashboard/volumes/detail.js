@@ -53,7 +53,11 @@ export function VolumeDetail({ name, status }) {
 /** @param {{volumeId: number}} props */
 function VolumePlots({ volumeId }) {
   const { data, atMs } = usePoll(() => api.ratesOf([volumeId]));
-  return html`<${IoPlots} samples=${useHistory(atMs, data?.get(volumeId))} />`;
+  const rates = data?.get(volumeId);
+  const near = rates?.near_percent?.toFixed(0);
+  return html`
+    <${IoPlots} samples=${useHistory(atMs, rates)} />
+    ${near && html`<p class="muted">${near}% of the requests are served near their client.</p>`}`;
 }
 
 /** @param {{volume: api.Answer, condition?: api.Answer}} props */
