@@ -63,9 +63,10 @@ _GAUGES = declare(
 _COUNTERS = declare(
     _PREFIX,
     "counter",
-    reads="Client reads served as a leader.",
+    reads="Client reads, as a leader or as a near follower.",
     writes="Client writes accepted as a leader.",
     zeroes="Discard and write-zeroes requests accepted as a leader.",
+    near_reads="Reads served as a follower, to clients that are nearer to it than to the leader.",
     status_requests="Requests for the allocated or changed sectors of a chunk, served as a leader.",
     read_bytes="Bytes that clients have read.",
     written_bytes="Bytes that clients have written.",

@@ -21,6 +21,7 @@ FLAG_READ_ONLY = 1
 FLAG_QOS = 2
 FLAG_TICKET = 4
 FLAG_EXCLUSIVE = 8
+FLAG_DISTANCES = 16
 _HEADER = struct.Struct("<4sHHIQQQQQIHHIIQ")
 _STORE = struct.Struct("<16sHBB16s")
 _COPYSET = struct.Struct("<BB7H")
@@ -118,6 +119,11 @@ def with_qos(data: bytes, qos: AttachmentQos) -> bytes:
     return _with_section(data, FLAG_QOS, limits)
 
 
+def with_distances(data: bytes, distances: bytes) -> bytes:
+    """Like `with_qos`, and before it. `distances` has one byte for each store of the map."""
+    return _with_section(data, FLAG_DISTANCES, distances)
+
+
 def with_ticket(data: bytes, ticket: Ticket) -> bytes:
     """Like `with_qos`, and after it."""
     return _with_section(data, FLAG_TICKET, _TICKET.pack(*astuple(ticket)))
@@ -139,7 +145,7 @@ def _with_section(data: bytes, flag: int, section: bytes) -> bytes:
 
 
 def decode(data: bytes) -> VolumeMap:
-    """The map in `data`, without its I/O limits and its ticket. Raises CorruptError."""
+    """The map in `data`, without its distances, I/O limits and ticket. Raises CorruptError."""
     if len(data) < _HEADER.size + _CHECKSUM.size:
         raise CorruptError(f"A volume map of {len(data)} bytes is shorter than its header.")
     fields = _HEADER.unpack_from(data)
@@ -150,6 +156,8 @@ def decode(data: bytes) -> VolumeMap:
     if version != VERSION:
         raise CorruptError(f"The volume map has version {version}; this program reads {VERSION}.")
     expected = _HEADER.size + store_count * _STORE.size + copyset_count * _COPYSET.size
+    if flags & FLAG_DISTANCES:
+        expected += store_count
     if flags & FLAG_QOS:
         expected += _QOS.size
     if flags & FLAG_TICKET:

@@ -154,7 +154,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
     cdef cppclass ServerCounters:
         uint64_t reads, writes, zeroes, read_bytes, written_bytes, refused, parked
         uint64_t wal_appends, checkpoints, background_blocks, syncs_started, syncs_finished, sync_bytes
-        uint64_t handed_over, waited, waited_for_turn, corrupt_reads, merges, layer_bytes_moved, layer_jobs, load_misses, status_requests
+        uint64_t handed_over, waited, waited_for_turn, corrupt_reads, merges, layer_bytes_moved, layer_jobs, load_misses, status_requests, near_reads
         uint64_t damaged_sectors, repaired_sectors, repairs_failed, repairs_answered, repairs_dropped, blocks_restored
     cdef cppclass ServerLatency:
         Latency read, write, replicate, wal_append
@@ -473,7 +473,7 @@ cdef class StoreStatus:
                 "scrub_chunks_compared": status.scrub.chunks_compared,
                 "scrub_chunks_differ": status.scrub.chunks_differ,
                 "waited_for_log": k2.waited, "waited_for_turn": k2.waited_for_turn,
-                "status_requests": k2.status_requests,
+                "status_requests": k2.status_requests, "near_reads": k2.near_reads,
                 "layer_moved_bytes": k2.layer_bytes_moved, "layer_jobs": k2.layer_jobs,
                 "handed_over": k2.handed_over, "load_misses": k2.load_misses, "map_written_bytes": status.map_written_bytes,
             },

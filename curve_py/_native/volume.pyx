@@ -83,7 +83,7 @@ cdef extern from "native/export/volume_node.h" namespace "curve::exports" nogil:
     cdef cppclass ClientStats "curve::client::ClientStats":
         uint64_t reads, writes, read_bytes, written_bytes, retries, reconnects, leader_changes, inflight, longest_ns
         uint64_t errors, read_ns, write_ns, completed
-        uint64_t unanswered, throttled
+        uint64_t unanswered, throttled, near_reads
     cdef cppclass NbdStats:
         uint64_t connections, requests, errors, read_bytes, written_bytes
     cdef cppclass FuseStats:
@@ -304,7 +304,7 @@ cdef class VolumeNode:
                 "retries": s.retries, "reconnects": s.reconnects, "leader_changes": s.leader_changes,
                 "inflight": s.inflight, "longest_ns": s.longest_ns, "errors": s.errors,
                 "read_ns": s.read_ns, "write_ns": s.write_ns, "completed": s.completed,
-                "unanswered": s.unanswered, "throttled": s.throttled}
+                "unanswered": s.unanswered, "throttled": s.throttled, "near_reads": s.near_reads}
 
     def stalls(self, uint64_t waited_ns_min):
         """Of the volumes with a request that has waited so long, as curve_py.client.core.stalls reads them."""

@@ -1732,20 +1732,22 @@ class SetVolumeContentRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., content: _Optional[_Union[VolumeContent, str]] = ...) -> None: ...
 
 class VolumeMap(_message.Message):
-    __slots__ = ("volume_id", "map_version", "encoded", "qos", "ticket", "exclusive")
+    __slots__ = ("volume_id", "map_version", "encoded", "qos", "ticket", "exclusive", "distances")
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     MAP_VERSION_FIELD_NUMBER: _ClassVar[int]
     ENCODED_FIELD_NUMBER: _ClassVar[int]
     QOS_FIELD_NUMBER: _ClassVar[int]
     TICKET_FIELD_NUMBER: _ClassVar[int]
     EXCLUSIVE_FIELD_NUMBER: _ClassVar[int]
+    DISTANCES_FIELD_NUMBER: _ClassVar[int]
     volume_id: int
     map_version: int
     encoded: bytes
     qos: _qos_pb2.AttachmentQos
     ticket: Ticket
     exclusive: bool
-    def __init__(self, volume_id: _Optional[int] = ..., map_version: _Optional[int] = ..., encoded: _Optional[bytes] = ..., qos: _Optional[_Union[_qos_pb2.AttachmentQos, _Mapping]] = ..., ticket: _Optional[_Union[Ticket, _Mapping]] = ..., exclusive: _Optional[bool] = ...) -> None: ...
+    distances: bytes
+    def __init__(self, volume_id: _Optional[int] = ..., map_version: _Optional[int] = ..., encoded: _Optional[bytes] = ..., qos: _Optional[_Union[_qos_pb2.AttachmentQos, _Mapping]] = ..., ticket: _Optional[_Union[Ticket, _Mapping]] = ..., exclusive: _Optional[bool] = ..., distances: _Optional[bytes] = ...) -> None: ...
 
 class Ticket(_message.Message):
     __slots__ = ("claims", "key", "generation", "tls")

@@ -24,6 +24,7 @@ _COUNTS = declare(
     written_bytes="Bytes written to the volume.",
     errors="Requests to the volume that failed.",
     throttled="Requests that had to wait for the I/O limits of the volume.",
+    near_reads="Reads, in pieces of up to 1 MiB, that a follower has served.",
     retries="Requests that the client sent again.",
     reconnects="Times that the client connected to a chunkserver again.",
     leader_changes="Times that the client turned to another leader of a copyset.",

@@ -42,6 +42,7 @@ void VolumeClientState::adopt_stores() {
       };
     }
     link_of_store.push_back(link);
+    link->distance = store.distance;
     if (link->address == store.address) continue;
     link->address = store.address;
     if (link->connection) {
@@ -120,6 +121,10 @@ void VolumeClientState::link_closed(Link* link) {
     if (copyset->leader == link) copyset->unreached = std::exchange(copyset->leader, nullptr);
   }
   while (Piece* piece = link->inflight.front()) {
+    if (piece->near.linked()) {
+      near_reads.fall_back(piece);
+      continue;
+    }
     ++stats.retries;
     recall(piece);
     search(piece->copyset);

@@ -12,7 +12,6 @@
 namespace curve::client {
 namespace {
 
-constexpr uint64_t kProbeTag = 1ull << 63;  // then the copyset's index
 constexpr uint64_t kWatchNs = 50'000'000;
 constexpr uint64_t kUrgentNs = 2'000'000'000;  // a search that old becomes less eager
 constexpr uint64_t kUrgentBackoffMaxNs = 40'000'000;
@@ -25,10 +24,6 @@ constexpr uint32_t kSilencesMax = 5;
 
 uint64_t tag_of(const Piece& piece) {
   return static_cast<uint64_t>(piece.generation) << 24 | piece.slot;
-}
-
-bool is_change(wire::FrameType type) {
-  return type == wire::FrameType::kWrite || type == wire::FrameType::kZero;
 }
 
 }  // namespace
@@ -73,7 +68,7 @@ Link* VolumeClientState::replica_of(Copyset* copyset, const StoreId& store) cons
 void VolumeClientState::dispatch(Piece* piece) {
   Copyset* copyset = piece->copyset;
   // A change that the leader cannot take now keeps other changes waiting, but nobody who reads.
-  if (copyset->leader && !is_change(piece->type)) return send(piece, copyset->leader);
+  if (copyset->leader && !piece->is_change()) return send(piece, copyset->leader);
   enqueue(piece);
   if (copyset->backing_off) return;
   copyset->leader ? dispatch_waiting(copyset) : search(copyset);
@@ -89,7 +84,7 @@ void VolumeClientState::send(Piece* piece, Link* link) {
   const bool reads_own_writes =
       (map.exclusive || CURVE_MUTANT("r9_every_client_is_sole_writer")) &&
       (piece->type == wire::FrameType::kRead || piece->type == wire::FrameType::kBlockStatus);
-  body.term = is_change(piece->type) || reads_own_writes ? copyset.term : 0;
+  body.term = piece->is_change() || reads_own_writes ? copyset.term : 0;
   body.chunk = piece->chunk;
   body.offset_bytes = piece->offset_bytes;
   body.bytes = piece->bytes;
@@ -100,12 +95,16 @@ void VolumeClientState::send(Piece* piece, Link* link) {
   piece->sent_ns = loop.now_ns();
   piece->link = link;
   link->inflight.push_back(piece);
-  piece->copyset->changes += is_change(piece->type);
+  piece->copyset->changes += piece->is_change();
   const uint32_t* crcs = piece->crcs ? reinterpret_cast<const uint32_t*>(piece->crcs.data())
                                      : piece->crcs_inline.data();
-  const std::span<const std::byte> rest = piece->type == wire::FrameType::kChanged
-                                              ? wire::body_bytes(piece->request->changed_since)
-                                              : std::as_bytes(std::span(crcs, piece->crc_count));
+  std::span<const std::byte> rest = std::as_bytes(std::span(crcs, piece->crc_count));
+  if (piece->type == wire::FrameType::kChanged)
+    rest = wire::body_bytes(piece->request->changed_since);
+  if (piece->near.linked()) {
+    body.flags |= wire::kFlagNear;
+    rest = wire::body_bytes(piece->needed_index);
+  }
   link->connection->send(piece->type, tag_of(*piece), wire::body_bytes(body), rest, piece->payload,
                          piece->payload_at, piece->payload ? piece->bytes : 0);
   expect_answer(link);
@@ -116,7 +115,7 @@ void VolumeClientState::dispatch_waiting(Copyset* copyset) {
     Piece* piece = copyset->waiting.front();
     if (!piece) return;
     const bool much = copyset->changes_max != 0 && copyset->changes >= copyset->changes_max;
-    if (much && is_change(piece->type)) return;
+    if (much && piece->is_change()) return;
     piece->unlink();
     send(piece, copyset->leader);
   }
@@ -124,13 +123,14 @@ void VolumeClientState::dispatch_waiting(Copyset* copyset) {
 
 void VolumeClientState::enqueue(Piece* piece) {
   base::List<Piece>& waiting = piece->copyset->waiting;
-  is_change(piece->type) ? waiting.push_back(piece) : waiting.push_front(piece);
+  piece->is_change() ? waiting.push_back(piece) : waiting.push_front(piece);
 }
 
 void VolumeClientState::leave_link(Piece* piece) {
   piece->unlink();
+  piece->near.unlink();
   piece->link = nullptr;
-  piece->copyset->changes -= is_change(piece->type);
+  piece->copyset->changes -= piece->is_change();
 }
 
 void VolumeClientState::recall(Piece* piece) {
@@ -303,7 +303,7 @@ bool VolumeClientState::has_all(const Piece& piece, const wire::Frame& frame) {
   const size_t sectors = piece.bytes / kSectorBytes;
   if (piece.type == wire::FrameType::kRead)
     return frame.payload.size() == piece.bytes && rest == sectors * sizeof(uint32_t);
-  return is_change(piece.type) || rest >= (sectors + 7) / 8;
+  return piece.is_change() || rest >= (sectors + 7) / 8;
 }
 
 void VolumeClientState::on_reply(Link* link, wire::Frame& frame) {
@@ -312,12 +312,14 @@ void VolumeClientState::on_reply(Link* link, wire::Frame& frame) {
       reply.term > wire::kNumberMax)
     return malformed(link);
   if (closing || fenced) return;
+  if (frame.tag & kGrantTag) near_reads.on_grant(reply, frame);
   if (frame.tag & kProbeTag) return on_probe_reply(link, static_cast<uint32_t>(frame.tag), reply);
   const uint32_t slot = frame.tag & 0xffffff;
   if (slot >= options.inflight_pieces_max) return;
   Piece* piece = &pieces[slot];
   if (!piece->request || piece->link != link || tag_of(*piece) != frame.tag)
     return;  // of an older copy
+  if (piece->near.linked()) return near_reads.on_reply(piece, reply, frame);
   const Code code = static_cast<Code>(reply.code);
   if (code != Code::kOk) return on_refusal(piece, link, reply);
   if (!has_all(*piece, frame)) return malformed(link);
@@ -326,7 +328,7 @@ void VolumeClientState::on_reply(Link* link, wire::Frame& frame) {
   link->answered_bytes +=
       piece->payload || piece->type == wire::FrameType::kRead ? piece->bytes : 0;
   leave_link(piece);
-  if (is_change(piece->type)) changed(piece->copyset);  // a read says nothing of changes
+  if (piece->is_change()) changed(piece->copyset);  // a read says nothing of changes
   switch (piece->type) {
     case wire::FrameType::kRead:
       return complete_read(piece, frame);
@@ -334,6 +336,7 @@ void VolumeClientState::on_reply(Link* link, wire::Frame& frame) {
     case wire::FrameType::kChanged:
       return complete_block_status(piece, frame, reply.empty_chunks);
     default:
+      NearReads::change_ended(*piece, &frame);
       finish_piece(piece, Code::kOk);
   }
 }
@@ -394,12 +397,13 @@ void VolumeClientState::on_refusal(Piece* piece, Link* link, const wire::ReplyBo
   }
   // kBusy, kNoVolume, kIo, kCorrupt, kBadChecksum (a few times) and what a later version may say:
   // the same again, a little later.
-  if (is_change(piece->type)) copyset->changes_max = std::max(copyset->changes, 1u);
+  if (piece->is_change()) copyset->changes_max = std::max(copyset->changes, 1u);
   back_off(copyset);
 }
 
 void VolumeClientState::give_up(Piece* piece, Code code) {
   leave_link(piece);
+  if (piece->is_change()) NearReads::change_ended(*piece, nullptr);
   dispatch_waiting(piece->copyset);  // it may have been the last one on its way
   finish_piece(piece, code);
 }

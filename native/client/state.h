@@ -28,6 +28,7 @@
 #include <vector>
 
 #include "native/client/link_tests.h"
+#include "native/client/near_reads.h"
 #include "native/client/volume_client.h"
 #include "native/wire/connection.h"
 
@@ -39,6 +40,8 @@ inline constexpr uint32_t kCrcsInline = 17;  // a 64 KiB write that is not secto
 struct Piece : base::ListHook {  // in a link's inflight list, in a copyset's waiting list, or free
   IoRequest* request = nullptr;  // null: free
   Waiting age;
+  Waiting near;            // linked while a follower has it
+  Index needed_index = 0;  // by that follower
   Copyset* copyset = nullptr;
   Link* link = nullptr;  // sent over it, not answered
   uint32_t slot = 0;
@@ -57,6 +60,10 @@ struct Piece : base::ListHook {  // in a link's inflight list, in a copyset's wa
   base::Buffer crcs;  // when they do not fit there
   base::Buffer payload;
   uint32_t payload_at = 0;
+
+  bool is_change() const {
+    return type == wire::FrameType::kWrite || type == wire::FrameType::kZero;
+  }
 };
 
 // The connection to one store.
@@ -73,6 +80,8 @@ struct Link {
   uint32_t silences = 0;  // that ended a connection since a piece was answered
   uint64_t answered_bytes = 0;
   LinkRecord record;
+  uint8_t distance = 0;
+  Avoidance slow;  // it has kept a near read waiting
   uint64_t backoff_ns = 0;
   io::Timer redial;
   base::List<Piece> inflight;  // oldest first
@@ -102,6 +111,7 @@ struct Copyset {
   struct {
     uint64_t serial = 0, first = 0, end = 0;
   } empty;
+  std::unique_ptr<NearState> near;
 };
 
 struct VolumeClientState {
@@ -132,6 +142,7 @@ struct VolumeClientState {
   Throttle throttle;                // holds requests instead of `waiting` while there are limits
   io::Timer throttle_due;
   LinkTests link_tests{*this};
+  NearReads near_reads{*this};
   bool fenced = false;
   bool closing = false;
   std::function<void()> closed;
@@ -155,6 +166,8 @@ struct VolumeClientState {
   void fail_all(Code code);
   void release(Piece* piece);
   void complete_read(Piece* piece, wire::Frame& frame);
+  bool is_intact(const Piece& read, const wire::Frame& frame);
+  void deliver(Piece* read, const wire::Frame& frame);
   void begin_block_status(IoRequest* request);
   void complete_block_status(Piece* piece, const wire::Frame& frame, uint32_t empty_chunks);
 

@@ -41,7 +41,7 @@ VolumeClientState::VolumeClientState(io::Loop& the_loop, base::BufferPool& the_p
   free_pieces.reserve(options.inflight_pieces_max);
   for (uint32_t slot = options.inflight_pieces_max; slot-- > 0;) {
     pieces[slot].slot = slot;
-    pieces[slot].age.piece = &pieces[slot];
+    pieces[slot].age.piece = pieces[slot].near.piece = &pieces[slot];
     free_pieces.push_back(slot);
   }
   later.owner = watch.owner = throttle_due.owner = this;
@@ -139,7 +139,8 @@ uint32_t VolumeClientState::admit_piece(IoRequest* request) {
   inflight_bytes += has_data ? piece->bytes : 0;
   ++request->pieces_left;
   link_tests.watch(piece->age);
-  dispatch(piece);
+  if (piece->is_change()) NearReads::change_begun(*piece);
+  if (piece->type != wire::FrameType::kRead || !near_reads.sends(piece)) dispatch(piece);
   return data_bytes;
 }
 
@@ -165,6 +166,7 @@ void VolumeClientState::disown(IoRequest* request) {
 void VolumeClientState::release(Piece* piece) {
   inflight_bytes -= piece->payload || piece->type == wire::FrameType::kRead ? piece->bytes : 0;
   piece->age.unlink();
+  piece->near.unlink();
   piece->request = nullptr;
   piece->link = nullptr;
   piece->payload = {};
@@ -260,8 +262,8 @@ void VolumeClientState::fail_all(Code code) {
   for (const auto& copyset : copysets) loop.disarm(&copyset->retry);
 }
 
-void VolumeClientState::complete_read(Piece* piece, wire::Frame& frame) {
-  const uint32_t sectors = piece->bytes / kSectorBytes;
+bool VolumeClientState::is_intact(const Piece& read, const wire::Frame& frame) {
+  const uint32_t sectors = read.bytes / kSectorBytes;
   const auto crcs = frame.body.subspan(sizeof(wire::ReplyBody));
   bool good = true;
   for (uint32_t i = 0; good && i < sectors; ++i) {
@@ -275,14 +277,23 @@ void VolumeClientState::complete_read(Piece* piece, wire::Frame& frame) {
     ++stats.retries;
     base::log(base::LogLevel::kWarning, "client_read_checksum",
               {{"volume", map.volume},
-               {"chunk", uint64_t{piece->chunk}},
-               {"offset", uint64_t{piece->offset_bytes}}});
-    enqueue(piece);
-    return back_off(piece->copyset);
+               {"chunk", uint64_t{read.chunk}},
+               {"offset", uint64_t{read.offset_bytes}}});
   }
-  copy_to_iov(piece->request->iov, piece->request_at,
-              frame.payload.bytes().subspan(piece->crop_bytes, piece->wanted_bytes));
-  finish_piece(piece, Code::kOk);
+  return good;
+}
+
+void VolumeClientState::complete_read(Piece* piece, wire::Frame& frame) {
+  near_reads.leader_answered(*piece);
+  if (is_intact(*piece, frame)) return deliver(piece, frame);
+  enqueue(piece);
+  back_off(piece->copyset);
+}
+
+void VolumeClientState::deliver(Piece* read, const wire::Frame& frame) {
+  copy_to_iov(read->request->iov, read->request_at,
+              frame.payload.bytes().subspan(read->crop_bytes, read->wanted_bytes));
+  finish_piece(read, Code::kOk);
 }
 
 void VolumeClientState::begin_block_status(IoRequest* request) {

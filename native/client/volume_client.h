@@ -27,6 +27,7 @@ namespace curve::client {
 struct StoreAddress {
   StoreId store;
   io::Address address;
+  uint8_t distance = 0;  // from the client; only its order among the stores matters
 };
 struct CopysetRoute {
   std::vector<uint16_t> stores;  // indexes into VolumeMap::stores
@@ -91,6 +92,7 @@ struct ClientStats {
   uint64_t completed = 0;              // requests of any type, with any result
   uint64_t longest_ns = 0;
   uint64_t checksum_failures = 0;  // of data read; such a read is repeated
+  uint64_t near_reads = 0;         // pieces that a follower has served
   uint64_t unanswered = 0;         // pieces that wait for a store, and not for the I/O limits
   uint64_t throttled = 0;          // requests that could not be sent at once under the I/O limits
 };

@@ -15,7 +15,7 @@ namespace {
 constexpr size_t kHeaderBytes = 76, kStoreBytes = 36, kCopysetBytes = 16, kChecksumBytes = 4;
 constexpr size_t kQosBytes = 64, kTicketBytes = 80;
 constexpr uint16_t kFormatVersion = 1, kFlagReadOnly = 1, kFlagQos = 2, kFlagTicket = 4,
-                   kFlagExclusive = 8, kNoStore = 0xffff;
+                   kFlagExclusive = 8, kFlagDistances = 16, kNoStore = 0xffff;
 
 Error malformed(const std::string& what) {
   return Error{Code::kInvalid, "The volume map is malformed: " + what + "."};
@@ -98,17 +98,18 @@ Result<VolumeMap> decode_volume_map(std::span<const std::byte> bytes) {
   if (!reader.ok()) return malformed("shorter than its header");
   const size_t qos_bytes = flags & kFlagQos ? kQosBytes : 0;
   const size_t ticket_bytes = flags & kFlagTicket ? kTicketBytes : 0;
+  const size_t distance_bytes = flags & kFlagDistances ? stores : 0;
   // 64-bit arithmetic on 32-bit counts: no overflow, and nothing was reserved for them yet.
   if (total != bytes.size() || total != kHeaderBytes + stores * kStoreBytes +
-                                            copysets * kCopysetBytes + qos_bytes + ticket_bytes +
-                                            kChecksumBytes) {
+                                            copysets * kCopysetBytes + distance_bytes + qos_bytes +
+                                            ticket_bytes + kChecksumBytes) {
     return malformed("its counts do not add up to its size");
   }
   uint32_t crc;
   std::memcpy(&crc, bytes.data() + total - kChecksumBytes, sizeof(crc));
   if (base::crc32c(bytes.first(total - kChecksumBytes)) != crc)
     return malformed("its checksum does not match");
-  if (flags & ~(kFlagReadOnly | kFlagQos | kFlagTicket | kFlagExclusive))
+  if (flags & ~(kFlagReadOnly | kFlagQos | kFlagTicket | kFlagExclusive | kFlagDistances))
     return malformed("unknown flags");
   if (!std::has_single_bit(copysets)) return malformed("the copyset count is not a power of two");
   if (stores >= kNoStore) return malformed("too many stores");
@@ -138,6 +139,7 @@ Result<VolumeMap> decode_volume_map(std::span<const std::byte> bytes) {
     if (!read_copyset(reader, stores, copyset))
       return malformed("a copyset names a replica that is not there");
   }
+  for (size_t i = 0; i < distance_bytes; ++i) map.stores[i].distance = reader.get<uint8_t>();
   if (qos_bytes && !read_qos(reader, map.qos))
     return malformed("its I/O limits are divided among no attachments");
   if (ticket_bytes && !read_ticket(reader, map))

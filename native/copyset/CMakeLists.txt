@@ -8,7 +8,7 @@ curve_library(copyset
           backfill/journal.cc backfill/plan.cc backfill/source.cc backfill/target.cc
           layers/description.cc layers/jobs.cc layers/mover.cc layers/usage.cc layers/write_holds.cc
           fitness/disk_gauge.cc fitness/fitness.cc
-          frontend/fair_queues.cc frontend/frontend.cc frontend/load_waits.cc frontend/merges.cc frontend/reads.cc frontend/sessions.cc frontend/trace.cc frontend/writes.cc
+          frontend/fair_queues.cc frontend/frontend.cc frontend/grants.cc frontend/load_waits.cc frontend/merges.cc frontend/reads.cc frontend/sessions.cc frontend/trace.cc frontend/writes.cc
           scrub/comparisons.cc scrub/reconciler.cc scrub/restorer.cc scrub/scrubber.cc scrub/volume_checks.cc
           control/fencing.cc control/layer_orders.cc control/membership.cc
           server/device_watchdog.cc server/listener.cc server/parts.cc server/recovery.cc server/server.cc server/status.cc
@@ -18,7 +18,7 @@ curve_test(copyset_test
   SOURCES backfill/budget_test.cc backfill/fill_test.cc backfill/refill_test.cc
           control/membership_test.cc control/pruning_test.cc control/write_off_test.cc
           fitness/fitness_test.cc flush/background_test.cc frontend/fair_queues_test.cc
-          frontend/io_meter_test.cc frontend/rounds_test.cc layers/layers_test.cc
+          frontend/io_meter_test.cc frontend/near_test.cc frontend/rounds_test.cc layers/layers_test.cc
           layers/loading_test.cc layers/packing_test.cc repair/repair_load_test.cc
           repair/repair_test.cc scrub/scrub_test.cc server/format_test.cc server/links_test.cc
           server/log_damage_test.cc server/revert_test.cc server/silent_device_test.cc

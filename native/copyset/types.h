@@ -62,6 +62,8 @@ struct ServerOptions {
   uint64_t waiting_bytes_max = 64u << 20;
   uint32_t waiting_requests_max = 4096;
   bool fair_queues = true;  // frontend/fair_queues.h
+  // frontend/grants.h. Only simulations turn it off, for all stores, so that fences are quicker.
+  bool near_reads = true;
   uint32_t unauthenticated_max = 256;
   // A leader hands over when its device has been silent for so long (server/device_watchdog.h).
   // Disks stall for a quarter of a second and go on; to hand over takes some milliseconds.
@@ -115,6 +117,7 @@ struct ServerCounters {
            repairs_dropped = 0, blocks_restored = 0;
   uint64_t layer_bytes_moved = 0, layer_jobs = 0;  // by merges and flattening; finished ones
   uint64_t load_misses = 0;
+  uint64_t near_reads = 0;       // served as a follower
   uint64_t status_requests = 0;  // for the allocated or the changed sectors of a chunk
 };
 

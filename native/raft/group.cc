@@ -243,6 +243,7 @@ void GroupCore::use_config() {
 void GroupCore::on_applied(Index index) {
   if (index > commit) broken_invariant(id, "applied beyond the commit index", index, commit);
   applied = std::max(applied, index);
+  freshness.on_applied(applied, host.now_ns);
 }
 
 void GroupCore::arm() {
@@ -398,6 +399,7 @@ void Group::trim(Index index) {
 }
 
 bool Group::lease_valid(uint64_t now_ns) const { return core_->lease_valid(now_ns); }
+bool Group::follows_closely(uint64_t now_ns) const { return core_->follows_closely(now_ns); }
 Round Group::ask_round() { return core_->ask_round(); }
 bool Group::round_confirmed(Round round) const { return core_->round_confirmed(round); }
 Index Group::read_index() const { return std::max(core_->commit, core_->noop); }

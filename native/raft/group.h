@@ -167,6 +167,9 @@ class Group {
   // for. All callers of one turn share a beat. A round is never 0, and later ones are not lower.
   Round ask_round();
   bool round_confirmed(Round round) const;
+  // R23: this is an undamaged voter whose state is that of its applied index. That entry is of the
+  // leader's term, and the replica has not waited for a committed entry for longer than a lease.
+  bool follows_closely(uint64_t now_ns) const;
   // The commit index a read must wait for once the lease holds (>= no-op of the term). Leader only.
   Index read_index() const;
   // `for_long`: should this store be the preferred one, it does not get it back for a minute or

@@ -7,6 +7,7 @@
 #include <array>
 
 #include "native/raft/config.h"
+#include "native/raft/freshness.h"
 #include "native/raft/group.h"
 #include "native/raft/host_core.h"
 #include "native/raft/log.h"
@@ -84,6 +85,7 @@ struct GroupCore {
   Index verified = 0;
   Index leader_commit =
       0;  // highest that the leader told of; may be ahead of what has arrived here
+  Freshness freshness;
   bool acknowledge = false;  // an acknowledgement is due once this term is durable
   bool sync_offered = false;
   StoreId sync_from;
@@ -176,6 +178,8 @@ struct GroupCore {
   void reject_append(const Message& message);
   void ask_again(const Message& append);
   void on_commit_note(const Peer& from, const CommitNote& note);
+  void hear_commit(Index index);
+  bool follows_closely(uint64_t now_ns) const;
   void emit_acknowledgement();
   void on_filled(const Message& message);
   void on_lost();

@@ -11,6 +11,7 @@ namespace curve::raft {
 // go on from less than it had committed.
 void GroupCore::forget_leader() {
   leader = {};
+  freshness = {};
   verified = commit;
   if (!CURVE_MUTANT("r3_commit_outlives_its_leader")) leader_commit = commit;
   acknowledge = false;
@@ -165,8 +166,7 @@ AppendVerdict GroupCore::step_append(const Message& message, std::span<const Ent
   const Index first_new = accept_entries(message, entries, append_configs);
   const Index through = message.index + entries.size();
   verified = std::max(verified, std::min(through, log.last()));
-  leader_commit = std::max(leader_commit, message.commit);
-  set_commit(std::min(leader_commit, verified));
+  hear_commit(message.commit);
   // New entries are acknowledged when they are durable; anything else can be answered now.
   if (first_new == 0) acknowledge = true;
   if (CURVE_MUTANT("r2_acknowledge_early")) emit_acknowledgement();
@@ -235,8 +235,20 @@ void GroupCore::emit_acknowledgement() {
 
 void GroupCore::on_commit_note(const Peer& from, const CommitNote& note) {
   if (role != Role::kFollower || note.term != hard.term || leader != from.id) return;
-  leader_commit = std::max(leader_commit, note.commit);
+  hear_commit(note.commit);
+}
+
+void GroupCore::hear_commit(Index index) {
+  leader_commit = std::max(leader_commit, index);
   set_commit(std::min(leader_commit, verified));
+  freshness.heard(leader_commit, applied, host.now_ns);
+}
+
+bool GroupCore::follows_closely(uint64_t now_ns) const {
+  if (role != Role::kFollower || !self_votes() || damaged || syncing || silent()) return false;
+  return following != nullptr && now_ns < following->quiet_at_ns &&
+         log.term_at(applied) == hard.term &&
+         freshness.holds(applied, now_ns, host.options.lease_ns);
 }
 
 // R3: the leader was elected without this replica, after the damage was known, and has filled it

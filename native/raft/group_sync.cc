@@ -75,6 +75,7 @@ void GroupCore::finish_sync(Index index, Term term, const Config& config_then, I
   syncing = sync_offered = false;
   sync_from = {};
   sync_end = {};
+  freshness = {};
   use_config();
   if (term > hard.term) set_hard({term, {}});
   acknowledge = true;

@@ -343,6 +343,10 @@ client::VolumeMap Director::map_of(VolumeId id, VolumeId placement_id, uint64_t 
   for (size_t number = 0; number < stores_.count(); ++number) {
     map.stores.push_back({StoreNodes::store_id(number), stores_.address(number)});
   }
+  // Each attachment has its own distances, and each new map changes them.
+  Random places(mix64(id) ^ mix64(epoch << 32 | map_version_));
+  for (client::StoreAddress& store : map.stores)
+    store.distance = plan_.server.near_reads ? static_cast<uint8_t>(places.below(4)) : 0;
   for (size_t index = 0; index < shape_.copysets.size(); ++index) {
     client::CopysetRoute to;
     for (size_t member : stores_of(index)) to.stores.push_back(static_cast<uint16_t>(member));

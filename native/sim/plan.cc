@@ -492,6 +492,7 @@ Plan make_plan(uint64_t seed, bool whole, const PlanChanges& changes) {
   if (whole) add_snapshots(plan, random.split("snapshots"), changes);
   if (whole) add_compact_formats(plan, random.split("compact"));
   if (whole) add_pruning(plan, random.split("pruning"));
+  plan.server.near_reads = whole && changes.near.value_or(random.split("near").chance(0.4));
   if (!whole) {  // a small log, too (a segment counts half, and 8 MiB are reserved)
     if (plan.wal_segment_bytes && plan.payload_bytes_max <= 64 * 1024) {
       plan.wal_segment_bytes = 1ull << 20;
@@ -516,6 +517,7 @@ std::string describe(const Plan& plan) {
          " stores, lease " + std::to_string(plan.server.raft.lease_ns / kMillisecond) +
          " ms, a command every " +
          std::to_string(plan.director.interval_ns_max / 2 / kMillisecond) + " ms";
+  if (plan.server.near_reads) out += ", near reads";
   if (plan.faults.stops_clocks) out += ", pauses stop clocks";
   if (plan.snapshots.interval_ns_max) out += ", with snapshots";
   if (plan.snapshots.loads) out += " and loads";

@@ -138,6 +138,7 @@ struct PlanChanges {
   uint32_t clients = 0, volumes = 0, depth = 0;
   bool no_transfers = false, no_fences = false;
   std::optional<bool> snapshots, loads;  // instead of the seed's choice
+  std::optional<bool> near;              // reads from followers
   std::string theme;                     // instead of the seed's
   bool longer = false;                   // at least 5,000 client operations and 10 faults
 };

@@ -14,6 +14,7 @@ std::string text_of(const PlanChanges& changes) {
   if (changes.no_fences) out += " --without fences";
   if (changes.snapshots) out += *changes.snapshots ? " --with snapshots" : " --without snapshots";
   if (changes.loads) out += *changes.loads ? " --with loads" : " --without loads";
+  if (changes.near) out += *changes.near ? " --with near" : " --without near";
   if (changes.longer) out += " --long";
   if (changes.safety_ns) out += " --safety-ms " + std::to_string(changes.safety_ns / kMillisecond);
   if (changes.clients) out += " --clients " + std::to_string(changes.clients);
@@ -43,6 +44,8 @@ bool take_change(PlanChanges& changes, std::string_view option, const std::strin
     changes.snapshots = option == "--with";
   } else if ((option == "--with" || option == "--without") && value == "loads") {
     changes.loads = option == "--with";
+  } else if ((option == "--with" || option == "--without") && value == "near") {
+    changes.near = option == "--with";
   } else if (option == "--without") {
     const auto fault = find_fault(value);
     if (!fault) return false;

@@ -232,6 +232,8 @@ void Workload::finished(Request& request) {
   if (world_.is_told()) tell(request);
   ++verdict_.counts[code == Code::kOk ? "ops" : "ops_refused"];
   verdict_.counts["no_space"] += code == Code::kNoSpace;
+  const uint64_t near_reads = client_->stats().near_reads;
+  verdict_.counts["near_reads"] += near_reads - std::exchange(near_reads_, near_reads);
   verdict_.counts["not_loaded"] += code == Code::kNotLoaded;
   if (code != Code::kOk) {
     if (request.sweep) verdict_.fail("final read", name_ + ": " + std::string(code_name(code)));

@@ -101,7 +101,8 @@ class Workload final : public Process {
   std::unique_ptr<client::VolumeClient> client_;
   io::Timer timer_;
   size_t inflight_ = 0;
-  bool waiting_ = false;  // the next tick comes when a request has ended
+  uint64_t near_reads_ = 0;  // that the verdict has counted
+  bool waiting_ = false;     // the next tick comes when a request has ended
   bool issuing_ = true;
   struct MapMail : io::Mail {
     Workload* owner = nullptr;

@@ -98,6 +98,10 @@ inline constexpr uint32_t kFlagEcho = 4;
 inline constexpr uint32_t kEchoBytesMax = 64 << 10;
 // kProbe: the id of a store follows. The client reaches that one badly, and the receiver well.
 inline constexpr uint32_t kFlagComplaint = 8;
+// R23. kProbe: asks the leader for a grant. kRead: asks a follower, which must have applied the
+// index that follows. A successful reply to either ends with the replica's applied index.
+inline constexpr uint32_t kFlagNear = 16;
+inline constexpr uint64_t kGrantNs = 300'000'000;
 
 // kReply: this, then kRead: one CRC32C per sector and the data as payload; kBlockStatus: the bits.
 struct ReplyBody {

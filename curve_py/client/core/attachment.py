@@ -20,7 +20,7 @@ from curve_py.qos import AttachmentQos
 from curve_py.records.volumes import MODE_TO_PROTO, AttachMode, qos_limits
 from curve_py.service.meta_client import MetaClient
 from curve_py.types import SECTOR_BYTES
-from curve_py.volume_map import Ticket, as_exclusive, with_qos, with_ticket
+from curve_py.volume_map import Ticket, as_exclusive, with_distances, with_qos, with_ticket
 
 FENCE_SECONDS = 60.0  # for calls that are answered once every copyset has applied a fence (R12)
 ATTACH_SECONDS = FENCE_SECONDS
@@ -53,6 +53,8 @@ def native_map(message: pb.VolumeMap) -> bytes:
     encoded, qos, ticket = message.encoded, message.qos, message.ticket
     if message.exclusive:
         encoded = as_exclusive(encoded)
+    if message.distances:
+        encoded = with_distances(encoded, message.distances)
     if message.HasField("qos"):
         limits = qos_limits(qos.limits)
         encoded = with_qos(encoded, AttachmentQos(limits, qos.attachment_count, qos.writer_count))

@@ -12,10 +12,11 @@ from curve_py.access.keyring import Keyring
 from curve_py.access.ticket import issue_ticket
 from curve_py.qos import NO_LIMITS, AttachmentQos
 from curve_py.volume_map import MapCopyset, MapStore, Ticket, VolumeMap, encode, encode_table
+from metaserver.domain.locality import distance
 from metaserver.domain.reach import copyset_count, reached_copysets
 from metaserver.domain.state import MetaState
 from metaserver.features.attachments.records import Attachment, AttachMode
-from metaserver.features.pools.records import Pool
+from metaserver.features.pools.records import Locality, Pool
 from metaserver.features.volumes.records import Volume
 
 
@@ -27,6 +28,7 @@ class EncodedMap:
     qos: AttachmentQos | None
     ticket: Ticket | None
     exclusive: bool
+    distances: bytes  # by store; empty without near reads
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +80,7 @@ class Maps:
             ticket,
             # R9: a deposed leader may not know of a later writer. The stores see to earlier ones.
             attachment.mode is AttachMode.EXCLUSIVE and not attachment.was_joined,
+            _distances(state, pool, attachment, table),
         )
 
     def _table(self, state: MetaState, pool: Pool, count: int) -> _Table:
@@ -101,6 +104,13 @@ def needed_version(state: MetaState, volume: Volume) -> int:
     """
     newest = max(copyset.version for copyset in reached_copysets(state, volume))
     return max(volume.version, state.counters.topology_version, newest)
+
+
+def _distances(state: MetaState, pool: Pool, attachment: Attachment, table: _Table) -> bytes:
+    if pool.locality is Locality.OFF or attachment.mode is not AttachMode.EXCLUSIVE:
+        return b""
+    chunkservers = state.chunkservers
+    return bytes(distance(pool, attachment, chunkservers[each.store_id]) for each in table.stores)
 
 
 def _qos_of(volume: Volume) -> AttachmentQos | None:

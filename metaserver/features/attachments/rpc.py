@@ -139,6 +139,7 @@ def map_message(encoded: EncodedMap) -> pb.VolumeMap:
         qos=asdict(encoded.qos) if encoded.qos else None,
         ticket=asdict(encoded.ticket) if encoded.ticket else None,
         exclusive=encoded.exclusive,
+        distances=encoded.distances,
     )
 
 

@@ -39,6 +39,8 @@ void Fencing::fence(VolumeId volume, Epoch floor, Epoch ceiling, const std::vect
   in_each_led(copysets, std::move(done), [&](Copyset& copyset, Answer answer) {
     if (!space_.fits_on_all_members(copyset, head)) return answer(Code::kNoSpace);
     enroll_closed(copyset, {volume}, version);
+    const bool is_first = floor <= 1 && ceiling <= 1 && revoked.empty();  // it ends no grant
+    if (!is_first) answer = grants_.after_expiry(copyset, {volume}, std::move(answer));
     queue_.propose_control(copyset, head, std::move(answer));
   });
 }
@@ -50,7 +52,8 @@ void Fencing::delete_volume(VolumeId volume, const std::vector<CopysetId>& copys
                              .floor = kEpochInfinity,
                              .ceiling = kEpochInfinity};
   in_each_led(copysets, std::move(done), [&](Copyset& copyset, Answer answer) {
-    queue_.propose_control(copyset, std::as_bytes(std::span(&command, 1)), std::move(answer));
+    queue_.propose_control(copyset, std::as_bytes(std::span(&command, 1)),
+                           grants_.after_expiry(copyset, {volume}, std::move(answer)));
   });
 }
 
@@ -69,6 +72,7 @@ void Fencing::change_ids(const IdOrder& order, std::function<void(FenceResult)> 
   if (!store_.service.serving() || !flusher_.require_features(kFeaturePruning))
     return done({.not_leader = order.copysets});
   in_each_led(order.copysets, std::move(done), [&](Copyset& copyset, Answer answer) {
+    answer = grants_.after_expiry(copyset, order.dead, std::move(answer));
     if (space_.fits_on_all_members(copyset, full))
       return queue_.propose_control(copyset, full, std::move(answer));
     const Code if_applied = order.live.empty() ? Code::kOk : Code::kNoSpace;

@@ -8,14 +8,20 @@
 #include <vector>
 
 #include "native/copyset/flush/flusher.h"
+#include "native/copyset/frontend/grants.h"
 
 namespace curve::copyset {
 
 class Fencing {
  public:
   Fencing(const Store& store, const Copysets& copysets, const FenceSpace& space, WaitQueue& queue,
-          Flusher& flusher)
-      : store_(store), copysets_(copysets), space_(space), queue_(queue), flusher_(flusher) {}
+          Flusher& flusher, Grants& grants)
+      : store_(store),
+        copysets_(copysets),
+        space_(space),
+        queue_(queue),
+        flusher_(flusher),
+        grants_(grants) {}
 
   void fence(VolumeId volume, Epoch floor, Epoch ceiling, const std::vector<Epoch>& revoked,
              const std::vector<CopysetId>& copysets, std::function<void(FenceResult)> done,
@@ -38,6 +44,7 @@ class Fencing {
   const FenceSpace& space_;
   WaitQueue& queue_;
   Flusher& flusher_;
+  Grants& grants_;
 };
 
 }  // namespace curve::copyset

@@ -1,6 +1,7 @@
 #include "native/copyset/frontend/frontend.h"
 
 #include <algorithm>
+#include <bit>
 #include <cstring>
 
 #include "native/base/bytes.h"
@@ -45,6 +46,12 @@ Code check_ticket(const Session& session, const Request& request) {
   return Code::kOk;
 }
 
+bool names_own_attachment(const Session& session, const Request& probe) {
+  const wire::Claims& claims = session.claims;
+  return !claims.is_ticket() ||
+         (claims.volume == probe.body.volume && claims.epoch == probe.body.epoch);
+}
+
 }  // namespace
 
 Frontend::Frontend(const Store& store, const Copysets& copysets, SectorReader& reader,
@@ -56,6 +63,7 @@ Frontend::Frontend(const Store& store, const Copysets& copysets, SectorReader& r
       budget_(budget),
       fitness_(fitness),
       sessions_(store),
+      grants_(store),
       load_waits_(store, *this, sessions_),
       reads_(store, *this, sessions_, load_waits_, reader, repair),
       merges_(store, *this, sessions_, load_waits_, reads_, reader, repair),
@@ -159,6 +167,7 @@ void Frontend::on_request(Session& session, wire::Frame& frame) {
   request->tag = frame.tag;
   request->body = reader.get<wire::RequestBody>();
   request->since = frame.type == wire::FrameType::kChanged ? reader.get<VolumeId>() : 0;
+  if (request->is_near_read()) request->near_index = reader.get<Index>();
   request->received_ns = store_.now_ns();
   const auto crcs = reader.raw(reader.left());
   const bool good = reader.ok() && is_well_formed(*request, crcs.size(), frame.payload.size());
@@ -186,18 +195,22 @@ void Frontend::on_request(Session& session, wire::Frame& frame) {
 // Only a client that may use this copyset is heard (R12, R18).
 void Frontend::take_complaint(const Session& session, const Request& probe,
                               std::span<const std::byte> rest) {
-  const wire::Claims& claims = session.claims;
-  if (claims.is_ticket() &&
-      (claims.volume != probe.body.volume || claims.epoch != probe.body.epoch))
-    return;
+  if (!names_own_attachment(session, probe)) return;
   StoreId accused;
   if (probe.copyset->group && probe.check_fence() == Code::kOk && wire::load_body(rest, accused))
     fitness_.on_complaint(*probe.copyset, accused, probe.body.volume);
 }
 
+bool Frontend::gives_grant(const Request& request) {
+  return request.type == wire::FrameType::kProbe && request.body.flags == wire::kFlagNear &&
+         names_own_attachment(*request.session, request) &&
+         grants_.give(*request.copyset, request.body.volume, request.body.epoch);
+}
+
 void Frontend::dispatch(Request* request) {
   const uint64_t now = store_.now_ns();
   budget_.note_foreground(now);
+  if (request->is_near_read()) return reads_.start_near(request);
   const Code leader = request->check_leader(store_.service);
   if (leader != Code::kOk || request->type == wire::FrameType::kProbe)
     return answer(request, leader);
@@ -262,7 +275,16 @@ void Frontend::send_reply(Request& request, Code code) {
   if (code != Code::kOk) ++store_.counters.refused;
   wire::Connection& connection = *request.session->connection;
   const auto body = wire::body_bytes(reply);
-  if (code == Code::kOk && request.type == wire::FrameType::kRead) {
+  const bool is_change =
+      request.type == wire::FrameType::kWrite || request.type == wire::FrameType::kZero;
+  if (code == Code::kOk && (is_change || gives_grant(request))) {
+    connection.send(wire::FrameType::kReply, request.tag, body,
+                    wire::body_bytes(request.copyset->applied));
+  } else if (code == Code::kOk && request.type == wire::FrameType::kRead) {
+    if (request.is_near_read()) {
+      const auto words = std::bit_cast<std::array<uint32_t, 2>>(request.near_index);
+      request.read.crcs.insert(request.read.crcs.end(), words.begin(), words.end());
+    }
     connection.send(wire::FrameType::kReply, request.tag, body,
                     std::as_bytes(std::span(request.read.crcs)), request.read.buffer, 0,
                     request.body.bytes);

@@ -11,6 +11,7 @@
 
 #include "native/copyset/backfill/budget.h"
 #include "native/copyset/fitness/fitness.h"
+#include "native/copyset/frontend/grants.h"
 #include "native/copyset/frontend/io_meter.h"
 #include "native/copyset/frontend/writes.h"
 
@@ -33,6 +34,7 @@ class Frontend final : private RequestRouter {
     load_waits_.poll();
   }
   void role_changed(Copyset& copyset) {
+    grants_.role_changed(copyset);
     reads_.role_changed(copyset);
     load_waits_.wake_all(copyset);
   }
@@ -46,6 +48,7 @@ class Frontend final : private RequestRouter {
 
   const Sessions& sessions() const { return sessions_; }
   LoadWaits& load_waits() { return load_waits_; }
+  Grants& grants() { return grants_; }
   FairQueues& fair_queues() { return fair_queues_; }
   const Merges& merges() const { return merges_; }
   const ServerLatency& latency() const { return latency_; }
@@ -59,6 +62,7 @@ class Frontend final : private RequestRouter {
   void on_request(Session& session, wire::Frame& frame);
   void take_complaint(const Session& session, const Request& probe,
                       std::span<const std::byte> rest);
+  bool gives_grant(const Request& request);
   void resume(Request* request);
   void send_reply(Request& request, Code code);
 
@@ -68,6 +72,7 @@ class Frontend final : private RequestRouter {
   BackfillBudget& budget_;
   Fitness& fitness_;
   Sessions sessions_;
+  Grants grants_;
   std::unique_ptr<Trace> trace_;
   LoadWaits load_waits_;
   Reads reads_;

@@ -50,6 +50,11 @@ LoadWaits::Key LoadWaits::key_of(const Request& request) {
   return {request.copyset->id, request.miss.chunk, request.miss.offset_bytes, request.load_wait};
 }
 
+bool LoadWaits::would_wait(const Request& read) const {
+  return read.copyset->layers.is_loading() &&
+         find_miss(store_, read, read.first_sector(), read.sector_count());
+}
+
 // A request that finds no room reports its miss too, so that a later try finds the data.
 bool LoadWaits::take_if_missing(Request* request, uint32_t first_sector, uint32_t sectors) {
   const std::optional<Miss> miss = find_miss(store_, *request, first_sector, sectors);

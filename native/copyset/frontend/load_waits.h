@@ -27,6 +27,7 @@ class LoadWaits {
   [[nodiscard]] bool takes(Request* request, uint32_t first_sector, uint32_t sectors) {
     return request->copyset->layers.is_loading() && take_if_missing(request, first_sector, sectors);
   }
+  bool would_wait(const Request& read) const;
   void remove(Request* request);
   // Answers the requests that wait for this base now. Later requests wait again.
   void fail(VolumeId base);

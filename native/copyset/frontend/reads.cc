@@ -65,6 +65,42 @@ void Reads::start(Request* request) {
   if (!CURVE_MUTANT("r17_read_does_not_wait") &&
       load_waits_.takes(request, request->first_sector(), request->sector_count()))
     return;
+  read_sectors(request);
+}
+
+// A follower may lack the client's fence, so its refusal never says that the client is fenced.
+bool Reads::may_serve_near(const Request& request) const {
+  const Copyset& copyset = *request.copyset;
+  const uint64_t now = store_.now_ns();
+  if (!store_.service.serving() || copyset.clients_held_until_ns > now) return false;
+  const bool is_whole = !copyset.backfill && copyset.applied >= copyset.backfilled_through &&
+                        copyset.raft().follows_closely(now);
+  return (is_whole || CURVE_MUTANT("r23_any_replica_serves")) &&
+         request.body.term == copyset.raft().term() &&
+         (copyset.fences.admits_only(request.body.volume, request.body.epoch) ||
+          CURVE_MUTANT("r23_follower_ignores_the_fence"));
+}
+
+void Reads::start_near(Request* request) {
+  if (!may_serve_near(*request) || sessions_.too_many_orphans())
+    return router_.answer(request, Code::kNotLeader);
+  const Index applied = request->copyset->applied;
+  if (std::exchange(request->near_index, applied) > applied ||
+      (load_waits_.would_wait(*request) && !CURVE_MUTANT("r17_near_read_of_unloaded_data")))
+    return router_.answer(request, Code::kBusy);
+  read_sectors(request);
+}
+
+void Reads::finish_near(Request* request) {
+  const bool still_may =
+      may_serve_near(*request) && request->copyset->backfilled_at <= request->near_index;
+  const bool serves = request->read.code == Code::kOk &&
+                      (still_may || CURVE_MUTANT("r23_follower_checks_at_start_only"));
+  store_.counters.near_reads += serves;
+  router_.answer(request, serves ? Code::kOk : Code::kNotLeader);
+}
+
+void Reads::read_sectors(Request* request) {
   ++store_.counters.reads;
   store_.counters.read_bytes += request->body.bytes;
   SectorRead& read = request->read;
@@ -85,6 +121,7 @@ void Reads::finish(Request* request) {
   if (!request->session) return router_.answer(request, Code::kCancelled);
   if (request->read.code == Code::kNoCopyset || !request->copyset->group)
     return router_.answer(request, Code::kNoCopyset);
+  if (request->is_near_read()) return finish_near(request);
   if (request->read.code != Code::kOk) return let_another_replica_answer(request);
   const Code leader = request->check_leader(store_.service);
   if (leader != Code::kOk) return router_.answer(request, leader);

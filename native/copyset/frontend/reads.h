@@ -1,5 +1,6 @@
 // Reads serves reads and block status from the leader's applied state. It also parks the requests
-// that must wait for the leader's lease or for a round of beats.
+// that must wait for the leader's lease or for a round of beats. As a follower, it serves near
+// reads (R23), which it never parks.
 //
 // Invariant: the lease holds both when a read begins and when its reply leaves (R9), and the fence
 // is checked again at the end (R12). A lease alone suffices only for the sole writer of a volume.
@@ -23,6 +24,7 @@ class Reads {
         repairer_(repairer) {}
 
   void start(Request* request);
+  void start_near(Request* request);
   // Without the lease, another leader may have acknowledged newer writes. What is read now would be
   // stale even if the lease held at the end.
   bool may_read(const Copyset& copyset) const {
@@ -47,7 +49,10 @@ class Reads {
     raft::Round first_round = 0;  // the lowest of `parked`
     uint64_t handed_over_ns = 0;
   };
+  bool may_serve_near(const Request& request) const;
+  void read_sectors(Request* request);
   void finish(Request* request);
+  void finish_near(Request* request);
   void block_status(Request* request);
   void dispatch_parked(const Copyset& copyset);
 

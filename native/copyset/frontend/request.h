@@ -63,6 +63,9 @@ struct Request : base::ListHook, Proposal, WaitingWrite {
     return type == wire::FrameType::kBlockStatus || type == wire::FrameType::kChanged;
   }
   bool is_of_sole_writer() const { return (body.flags & wire::kFlagSoleWriter) && body.term != 0; }
+  bool is_near_read() const {
+    return type == wire::FrameType::kRead && (body.flags & wire::kFlagNear);
+  }
   ChunkKey chunk() const { return {body.volume, body.chunk}; }
   Code check_fence() const { return copyset->fences.check(body.volume, body.epoch); }  // R12
   // kOk if this store leads the copyset, in the term that the request names (R13).
@@ -97,6 +100,8 @@ struct Request : base::ListHook, Proposal, WaitingWrite {
   bool proposed = false;
   bool traced = false;
   Index index = 0;  // of a traced write's entry
+  // Of a near read: first the index that it needs, then the one that was applied when it began.
+  Index near_index = 0;
   RequestTimes times;
   WriteTurn turn;
 };

@@ -67,7 +67,7 @@ StoreServer::Parts::Parts(io::Loop& loop, base::BufferPool& pool,
                         backfill_source.open_reads() + repair.open_reads() +
                         repair_responder.open_reads();
                }),
-      fencing(store, copysets, space.fences, space.queue, flusher),
+      fencing(store, copysets, space.fences, space.queue, flusher, frontend.grants()),
       layer_orders(store, copysets, space.fences, fencing, flusher, holds, layer_jobs),
       membership(store, copysets, space.fences, flusher,
                  [this](Copyset& copyset) { replica_removed(copyset); }),
@@ -139,6 +139,7 @@ void StoreServer::Parts::stop(std::function<void()> done) {
 }
 
 void StoreServer::Parts::stop_parts() {
+  frontend.grants().stop();
   flusher.stop();
   layer_jobs.stop();
   repair.stop();

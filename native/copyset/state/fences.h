@@ -71,6 +71,9 @@ class Fences {
     if (it == by_volume_.end()) return false;
     return it->second.ceiling > it->second.floor + it->second.revoked.size();
   }
+  bool admits_only(VolumeId volume, Epoch epoch) const {
+    return check(volume, epoch) == Code::kOk && !admits_several(volume);
+  }
   bool deleted(VolumeId volume) const { return tombstones_.range_of(volume).has_value(); }
   bool has_record(VolumeId volume) const { return by_volume_.contains(volume) || deleted(volume); }
   const std::map<VolumeId, Fence>& all() const { return by_volume_; }  // but for deleted ones

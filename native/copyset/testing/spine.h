@@ -394,7 +394,7 @@ struct Spine : testing::Test {
     map.pool = kPool;
     std::vector<uint16_t> everybody;
     for (int i = 0; i < count; ++i) {
-      map.stores.push_back({servers[i]->store_id(), addresses[i]});
+      map.stores.push_back({servers[i]->store_id(), addresses[i], i != near_store});
       everybody.push_back(static_cast<uint16_t>(i));
     }
     for (uint32_t c = 0; c < kCopysets; ++c)
@@ -509,6 +509,7 @@ struct Spine : testing::Test {
   io::Address addresses[kServersMax];
   std::unique_ptr<client::VolumeClient> client;
   bool exclusive = true;
+  int near_store = -1;  // it is nearer to the client than the others
   bool client_closed = false;
   io::Timer timer;
   std::function<void()> begin;
