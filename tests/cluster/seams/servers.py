@@ -7,7 +7,24 @@ import signal
 from harness.cluster import RunningCluster
 
 
-class CrashingCluster(RunningCluster):
+def host_of(chunkserver):
+    return chunkserver.replace("chunkserver", "host")
+
+
+class SpreadCluster(RunningCluster):
+    """Each chunkserver has a host and a zone of its own, so a client is near to only one."""
+
+    def describe(self, metaservers=None, chunkservers=None):
+        known = self.names if self.local.directory.exists else []
+        description = super().describe(metaservers, chunkservers)
+        for name in {each.name for each in description.chunkservers}.difference(known):
+            self.configure(name, server=host_of(name), zone=name.replace("chunkserver", "zone"))
+        for each in description.metaservers:
+            self.configure(each.name, locality_sample_seconds=1)
+        return description
+
+
+class CrashingCluster(SpreadCluster):
     def __init__(self, directory, metaserver_count):
         super().__init__(directory, "256MiB", copysets=4)
         description = self.describe(metaserver_count, 3)

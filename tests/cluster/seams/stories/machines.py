@@ -13,7 +13,7 @@ from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from pathlib import Path
 
-from harness.cluster import RunningCluster
+from cluster.seams.servers import SpreadCluster
 from harness.disks import BadDisk, SmallDisk
 from harness.faults import MIB
 
@@ -70,7 +70,7 @@ class _GroupedProcesses(Processes):
         return super().start(name, [*group, *command])
 
 
-class Machines(RunningCluster):
+class Machines(SpreadCluster):
     def __init__(self, directory: Path, metaserver_count: int, chunkserver_count: int) -> None:
         super().__init__(directory, "128MiB", COPYSETS)
         self.ever: dict[str, Machine] = {}  # including the removed ones

@@ -24,7 +24,7 @@ from cluster.seams.stories.plots import plot_of
 from cluster.seams.stories.remedies import Operator
 from cluster.seams.stories.truth import Truth
 from cluster.seams.stories.users import User, Users
-from cluster.seams.verbs import metadata, snapshots, volumes
+from cluster.seams.verbs import locality, metadata, snapshots, volumes
 from cluster.seams.world import World
 from harness import wait
 from harness.faults import MIB
@@ -44,6 +44,7 @@ VERBS = (
     snapshots.roll_back,
     snapshots.clone_snapshot,
     snapshots.clone_volume,
+    locality.switch_locality,
 )
 VERB_COUNT = 5  # before the disks are copied for a revert, and again after that
 TRUTH_SECONDS = 75  # health has 30 s to name a fault, and the machine may be busy
@@ -78,6 +79,7 @@ class Story:
 
     def _steps(self) -> Iterator[Callable[[World], None]]:
         faults = self.plot.faults
+        yield self.place_clients
         yield from (runner.wait_for_features, self.create_pools, self.expect_ok, self.do_verbs)
         yield from (each.prepare for each in faults)
         yield from (self.expect_ok, self.do_verbs, self.open_volumes)
@@ -104,6 +106,13 @@ class Story:
 
     # --- Verbs and faults -----------------------------------------------------------------------
 
+    def place_clients(self, world: World) -> None:
+        """Usually beside a store that will fail, so that it then leads or serves near reads."""
+        stores = [each.name for each in self.servers.members(CHUNKSERVER)]
+        victims = [name for fault in self.plot.faults for name in fault.names if name in stores]
+        choices = victims if victims and world.chance(0.8) else stores
+        locality.move_beside(world, world.random.choice(choices))
+
     def create_pools(self, world: World) -> None:
         """Each pool gets a volume with stripes on all its stores, so that each fault hits it."""
         for count in self.plot.replica_counts[1:]:
@@ -124,9 +133,13 @@ class Story:
 
     def open_volumes(self, world: World) -> None:
         for volume in self._wide:
+            locality.turn_on(world, volume.pool)
             world.scribble(volume)
             world.detach(volume)
             world.part(Users).extend([User(world, world.snapshot(volume)), User(world, volume)])
+        handles = [user.handle for user in world.part(Users) if user.record in self._wide]
+        if self.plot.chunkserver_count == 3:  # a fourth store may follow in none of the copysets
+            eventually(lambda: any(map(locality.reads_near, handles)), "a near read")
 
     def let_users_work(self, world: World) -> None:
         """A server that an earlier fault has taken out misses these writes and this change."""

@@ -69,8 +69,7 @@ class User:
 
     def _use(self, offset: int) -> None:
         record, self._began = self.record, time.monotonic()
-        read = record.content.written(offset, self.handle.read(offset, BLOCK))
-        read.assert_is(record.content, f"the open attachment of {record.name}")
+        self._compare(offset)
         if isinstance(record, Volume):
             data = self._random.randbytes(4096)
             self.unanswered = record.content.written(offset, data)
@@ -80,6 +79,14 @@ class User:
             except NoSpaceError:
                 self.lacked_space = True
             self.unanswered = None
+            # Only reads that follow another one closely can go to a near follower.
+            self._compare(offset)
+            self._compare(self._random.randrange(0, MIB, BLOCK))
+
+    def _compare(self, offset: int) -> None:
+        record = self.record
+        read = record.content.written(offset, self.handle.read(offset, BLOCK))
+        read.assert_is(record.content, f"the open attachment of {record.name}")
 
 
 class Users(list[User]):

@@ -2,6 +2,7 @@
 
 from cluster.seams.content import BLOCK
 from cluster.seams.registry import verb
+from cluster.seams.verbs.locality import move_beside
 from harness.clients import qemu_io
 
 from curve_py.local.vhost_user_exports import VhostUserExports
@@ -17,9 +18,13 @@ def restart_an_export(world):
     world.resources.callback(exports.stop_all)
     wanted = VhostUserRecord(volume.name, str(world.directory / "guest.sock"), "exclusive")
     # A present user stands for the other host of a migration, which the restart must not fence.
+    move_beside(world, "chunkserver-1")
     started = exports.start(wanted, migrate=True)
     qemu_io.end_exporter(exports, started.export.pid)
+    move_beside(world, "chunkserver-2")
     exports.start(wanted)
+    continued = world.client.volumes().get(volume.name).attachments[-1]
+    assert (continued.host, continued.zone) == ("host-1", "zone-1")
     if qemu_io.IS_AVAILABLE:
         with qemu_io.connected(wanted.socket) as run:
             run(f"write -P {byte} 0 {BLOCK}")
