@@ -560,9 +560,10 @@ TEST_F(FillOfLearner, ByALeaderWithAnEmptyPageThatIsOlderThanADiscard) {
       [] {},
       [&] { return servers[other]->transfer(copyset, servers[behind]->store_id()) == Code::kOk; });
   run_until([] {}, [&] { return leader_of(copyset) == behind; });
-  world->network().heal_all();
+  heal(kLearner, behind);  // the discard still waits in the connection from the former leader
   world->network().reset_connections(kLearner, behind);
   wait_filled(2);
+  world->network().heal_all();
   EXPECT_TRUE(is_like_leader(kLearner));
 }
 

@@ -482,7 +482,8 @@ TEST_F(LostRemoval, ThatIsFoundBesideOtherDamageRemovesNoVoter) {
   start_again(2);
   ASSERT_NE(replica(), nullptr);
   EXPECT_TRUE(replica()->raft().damaged());
-  admit(2);
+  wait(kSecond);
+  servers[2]->replica().witness().admit();  // the lost appends may have held a mark (R19)
   run_until([] {}, [&] { return damaged(2) == 0 && in_step(); });
   EXPECT_TRUE(contents(2) == contents(0));
 }

@@ -253,7 +253,8 @@ struct Spine : testing::Test {
   }
 
   // Runs `first` on the loop, then turns until `end` holds.
-  void run_until(std::function<void()> first, std::function<bool()> end) {
+  void run_until(std::function<void()> first, std::function<bool()> end,
+                 const char* file = __builtin_FILE(), int line = __builtin_LINE()) {
     begin = std::move(first);
     ended = std::move(end);
     give_up_ns = 0;
@@ -271,7 +272,7 @@ struct Spine : testing::Test {
     };
     loop->arm(&timer, loop->now_ns());
     loop->run();
-    EXPECT_TRUE(has_ended) << "gave up waiting";
+    EXPECT_TRUE(has_ended) << "gave up waiting at " << file << ":" << line;
   }
 
   // Of a copyset: the first stores. 0: the test forms it.
