@@ -1,6 +1,6 @@
 curve_library(copyset
   SOURCES inflate.cc inspect.cc store_node.cc
-          state/apply.cc state/fences.cc state/layers.cc state/overlay.cc
+          state/apply.cc state/fences.cc state/grants.cc state/layers.cc state/overlay.cc
           sectors/direct_writes.cc sectors/reader.cc sectors/view.cc
           repair/repair.cc repair/responder.cc
           space/fence_space.cc space/follower_space.cc space/headroom.cc space/reservations.cc space/wait_queue.cc
@@ -8,7 +8,7 @@ curve_library(copyset
           backfill/journal.cc backfill/plan.cc backfill/source.cc backfill/target.cc
           layers/description.cc layers/jobs.cc layers/mover.cc layers/usage.cc layers/write_holds.cc
           fitness/disk_gauge.cc fitness/fitness.cc
-          frontend/fair_queues.cc frontend/frontend.cc frontend/grants.cc frontend/load_waits.cc frontend/merges.cc frontend/reads.cc frontend/sessions.cc frontend/trace.cc frontend/writes.cc
+          frontend/fair_queues.cc frontend/frontend.cc frontend/load_waits.cc frontend/merges.cc frontend/reads.cc frontend/sessions.cc frontend/trace.cc frontend/writes.cc
           scrub/comparisons.cc scrub/reconciler.cc scrub/restorer.cc scrub/scrubber.cc scrub/volume_checks.cc
           control/fencing.cc control/layer_orders.cc control/membership.cc
           server/device_watchdog.cc server/listener.cc server/parts.cc server/recovery.cc server/server.cc server/status.cc

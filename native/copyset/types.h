@@ -62,7 +62,7 @@ struct ServerOptions {
   uint64_t waiting_bytes_max = 64u << 20;
   uint32_t waiting_requests_max = 4096;
   bool fair_queues = true;  // frontend/fair_queues.h
-  // frontend/grants.h. Only simulations turn it off, for all stores, so that fences are quicker.
+  // state/grants.h. Only simulations turn it off, for all stores, so that fences are quicker.
   bool near_reads = true;
   uint32_t unauthenticated_max = 256;
   // A leader hands over when its device has been silent for so long (server/device_watchdog.h).

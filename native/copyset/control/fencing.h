@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "native/copyset/flush/flusher.h"
-#include "native/copyset/frontend/grants.h"
+#include "native/copyset/state/grants.h"
 
 namespace curve::copyset {
 

@@ -11,9 +11,9 @@
 
 #include "native/copyset/backfill/budget.h"
 #include "native/copyset/fitness/fitness.h"
-#include "native/copyset/frontend/grants.h"
 #include "native/copyset/frontend/io_meter.h"
 #include "native/copyset/frontend/writes.h"
+#include "native/copyset/state/grants.h"
 
 namespace curve::copyset {
 

@@ -1,4 +1,4 @@
-#include "native/copyset/frontend/grants.h"
+#include "native/copyset/state/grants.h"
 
 #include "native/wire/frame.h"
 
