@@ -76,6 +76,7 @@ class Network:
     def __init__(self) -> None:
         self._tun = _enter_new_namespace()
         self._hosts: list[_Host] = []
+        self._relayed_bytes = multiprocessing.RawValue(ctypes.c_uint64)
         _ip("link set lo up", f"address add {_ROUTER}/32 dev lo", "link set tun0 up")
 
     def place(self, local: LocalCluster) -> None:
@@ -101,6 +102,24 @@ class Network:
         """Returns the paths of the first hosts' namespaces, by the hosts' addresses."""
         return {host.address: host.namespace for host in self._first_hosts(count)}
 
+    @property
+    def bytes_between_hosts(self) -> int:
+        """The size of all IP packets that `delayed` has taken from one host to another."""
+        return int(self._relayed_bytes.value)
+
+    @contextlib.contextmanager
+    def inside(self, host_index: int) -> Iterator[None]:
+        """Moves the calling thread to a host. Threads and processes that it starts stay there."""
+        with (
+            open("/proc/thread-self/ns/net", "rb") as home,
+            open(self._hosts[host_index].namespace, "rb") as host,
+        ):
+            try:
+                _enter_namespace(host.fileno())
+                yield
+            finally:
+                _enter_namespace(home.fileno())
+
     @contextlib.contextmanager
     def delayed(self, host_count: int, round_trip_seconds: float) -> Iterator[None]:
         """Puts that distance between any two of the first hosts and this process. Enter it before
@@ -112,13 +131,18 @@ class Network:
         for host in hosts:
             host.ip(widen, f"route add {_route_from(host)} metric 1")
         parent = os.getpid()
+        addresses = [socket.inet_aton(host.address) for host in hosts]
+        pairs = {source + destination for source in addresses for destination in addresses}
+
+        def count_and_delay(packet: bytes) -> float:
+            if packet[12:20] in pairs:
+                self._relayed_bytes.value += len(packet)
+            return round_trip_seconds / 2
 
         def relay() -> None:
             os.setsid()  # the parent needs the network while it cleans up after Ctrl-C
             ctypes.CDLL(None).prctl(_PR_SET_TIMERSLACK, 1, 0, 0, 0)
-            _relay(
-                self._tun, hosts, lambda _: round_trip_seconds / 2, lambda: os.getppid() == parent
-            )
+            _relay(self._tun, hosts, count_and_delay, lambda: os.getppid() == parent)
 
         child = multiprocessing.get_context("fork").Process(target=relay)
         child.start()
@@ -175,6 +199,11 @@ class Network:
             f"route add default via {_ROUTER} dev eth0 onlink metric 2",
         )
         return host
+
+
+def _enter_namespace(descriptor: int) -> None:
+    if ctypes.CDLL(None, use_errno=True).setns(descriptor, _CLONE_NEWNET):
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
 def _enter_new_namespace() -> int:

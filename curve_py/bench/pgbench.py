@@ -44,7 +44,7 @@ _STEP_SECONDS = 300.0
 _AS_NOBODY = ("unshare", "--map-user=65534", "--map-group=65534")
 
 
-class _Database:
+class Database:
     """One PostgreSQL server with pgbench's tables."""
 
     def __init__(self, programs: Path, parent: Path, sockets: str) -> None:
@@ -60,11 +60,12 @@ class _Database:
         return output_of(self._command(*words), seconds + _STEP_SECONDS, env=self._environment)
 
     @contextlib.contextmanager
-    def serving(self) -> Iterator[_Database]:
+    def serving(self, *settings: str) -> Iterator[Database]:
         self._run("initdb", "--no-sync")
         # The server's log is a pipe that is read only at the end, so it must stay short.
         options = ("-k", self._sockets, "--listen_addresses=", "--log_min_messages=fatal")
-        with child_process(self._command("postgres", *options), env=self._environment) as server:
+        command = self._command("postgres", *options, *settings)
+        with child_process(command, env=self._environment) as server:
             try:
                 self._wait_ready(server)
                 self._run("pgbench", "--initialize", "--quiet", f"--scale={_SCALE}")
@@ -85,6 +86,12 @@ class _Database:
                 raise CurveTimeoutError(f"PostgreSQL did not start within {_STEP_SECONDS:g} s.")
             time.sleep(0.1)
 
+    def account_files(self) -> list[Path]:
+        """The files of the accounts and their index, which are nearly all of the data."""
+        query = "SELECT pg_relation_filepath(oid) FROM pg_class WHERE relname ~ '^pgbench_accounts'"
+        names = self._run("psql", "--no-psqlrc", "--tuples-only", f"--command={query}").split()
+        return [Path(self._environment["PGDATA"], name) for name in names]
+
     def measure(self, seconds: int) -> dict[str, float]:
         options = (f"--client={CLIENTS}", f"--time={seconds}", "--protocol=prepared", "--no-vacuum")
         output = self._run("pgbench", *options, seconds=seconds)
@@ -95,7 +102,7 @@ class _Database:
         return {"tps": float(rate[1]), "mean_us": 1000 * float(latency[1])}
 
 
-def _find_programs() -> Path:
+def find_programs() -> Path:
     packaged = sorted(Path("/usr/lib/postgresql").glob("*/bin/postgres"), reverse=True)
     candidates: list[Path | str] = ["build/bin/postgres", "postgres", *packaged]
     remedy = "Install it, start with tools/bench/run, which fetches it"
@@ -107,7 +114,7 @@ def _find_programs() -> Path:
 
 def run(observer: Observer, settings: Settings) -> Result:
     """Raises UnsupportedError without PostgreSQL or root, and CurveError."""
-    programs, path = _find_programs(), choose_path(IoPath.DEVICE)
+    programs, path = find_programs(), choose_path(IoPath.DEVICE)
     runs, seconds = settings.runs or _RUNS, round(settings.seconds or _SECONDS)
     size_bytes = max(settings.volume_bytes or 0, _VOLUME_BYTES_MIN)
     result = Result("", "", "", [], {LOCAL: []}, options={"path": EXT4, "seconds": seconds})
@@ -120,11 +127,11 @@ def run(observer: Observer, settings: Settings) -> Result:
         fio.run(reached, fio.fill_job(), size_bytes, 0, work)
         mount = stack.enter_context(mounted_ext4(reached.devices[0], work))
         on_curve, on_disk = (
-            stack.enter_context(_Database(programs, parent, tempfile.mkdtemp(dir=work)).serving())
+            stack.enter_context(Database(programs, parent, tempfile.mkdtemp(dir=work)).serving())
             for parent in (mount, work)
         )
 
-        def measure(database: _Database, length: int) -> dict[str, float]:
+        def measure(database: Database, length: int) -> dict[str, float]:
             measures = database.measure(length)
             os.sync()  # both share a disk, so neither may leave work for the other's run
             if settings.drain:

@@ -49,9 +49,10 @@ def check_memory(wanted_bytes: int, what: str) -> None:
         )
 
 
-def _configure(file: Path, keys: dict[str, str | int]) -> None:
+def configure(file: Path, keys: dict[str, str | int]) -> None:
+    """Sets keys to TOML values. They go first, because the file may end in a table."""
     kept = [line for line in file.read_text().splitlines() if line.partition(" =")[0] not in keys]
-    file.write_text("\n".join([*kept, *(f"{key} = {value}" for key, value in keys.items()), ""]))
+    file.write_text("\n".join([*(f"{key} = {value}" for key, value in keys.items()), *kept, ""]))
 
 
 @contextlib.contextmanager
@@ -60,6 +61,7 @@ def temporary_cluster(
     chunkservers: int,
     store_bytes: int,
     *,
+    metaservers: int | None = None,
     wal_bytes: int = 0,
     copysets: int = COPYSETS,
     preallocation: str = "falloc",
@@ -69,7 +71,7 @@ def temporary_cluster(
     data_device: Path | None = None,
     place: Callable[[LocalCluster], None] | None = None,
 ) -> Iterator[LocalCluster]:
-    """Three metaservers and so many chunkservers, in a new directory in `parent` or $TMPDIR.
+    """A cluster in a new directory in `parent` or $TMPDIR, by default with three metaservers.
 
     `options`: of each store, a TOML table (docs/reference/settings.md).
     `data_device`: the only chunkserver takes all of it, instead of `store_bytes` in a file.
@@ -91,11 +93,11 @@ def temporary_cluster(
             if keyring:
                 write_file(local.directory.secret_file, keyring)
             try:
-                description = local.describe(None, chunkservers, store_bytes)
+                description = local.describe(metaservers, chunkservers, store_bytes)
             except NoSpaceError as error:  # which knows only of `curve up`
                 raise NoSpaceError(error.message, f"{_LARGER_DISK}.") from None
             for chunkserver in description.chunkservers:
-                _configure(local.directory.config_file(chunkserver.name), keys)
+                configure(local.directory.config_file(chunkserver.name), keys)
             if place:
                 place(local)
                 description = local.directory.load()

@@ -406,6 +406,7 @@ _GROUPS = {
             "qos": "bench.qos",
             "tls": "bench.tls",
             "vhost-user": "bench.vhost_user",
+            "locality": "bench.locality",
         },
         local=True,
     ),

@@ -191,10 +191,21 @@ def test_a_suite_and_its_floor_run_across_a_network(tmp_path: Path) -> None:
     [
         (["run", "scenario:idle", "--round-trip", "1ms"], "Leave out scenarios"),
         (["rebuild", "--round-trip", "1"], "at most 50ms"),
+        (["locality", "read", "--round-trip", "1"], "at most 50ms"),
     ],
 )
 def test_a_round_trip_is_checked(tmp_path: Path, words: list[str], reason: str) -> None:
     assert reason in RunningCluster(tmp_path).run("bench", *words, json=False).stderr
+
+
+@pytest.mark.long
+@pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root")
+def test_locality_saves_bytes_between_zones(tmp_path: Path) -> None:
+    words = ("bench", "locality", "traffic", "--runs", "1", "--seconds", "1", "--check")
+    [figure] = RunningCluster(tmp_path).curve(*words)["figures"]
+    # Each write reaches two followers. Without locality, two of three requests also have to travel.
+    replicated, far = 0.3 * 2 * 4096, 2 / 3 * 4096
+    assert 0.9 * replicated < figure["measured"] < 0.9 * (replicated + far) < figure["baseline"]
 
 
 # Below nohup, which these tests may run under, nobody is ended by SIGHUP.

@@ -1,0 +1,1 @@
+"""Locality beside locality off. docs/reference/benchmarks.md defines the rows."""
