@@ -19,7 +19,7 @@ from node_agent.device_links import SYSTEM_FOLDER
 from node_agent.io_threads import THREADS_MAX
 
 _SOCKET_BYTES_MAX = 107
-_ReadAhead = Annotated[int, BeforeValidator(for_pydantic(parse_read_ahead))]
+ReadAhead = Annotated[int, BeforeValidator(for_pydantic(parse_read_ahead))]
 
 
 class AgentSettings(ServiceSettings):
@@ -44,7 +44,7 @@ class AgentSettings(ServiceSettings):
     device_type: Literal["auto", "fuse", "nbd", "ublk"] = Field(
         "auto", description="Device type for requests that name none: auto, fuse, nbd or ublk."
     )
-    read_ahead_bytes: _ReadAhead | None = Field(
+    read_ahead_bytes: ReadAhead | None = Field(
         None,
         description="Read-ahead of new devices whose request names none, such as 4MiB. Default: "
         "the kernel's, which is 128 KiB.",

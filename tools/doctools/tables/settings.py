@@ -29,7 +29,7 @@ from curve_py.service.config import (
 from curve_py.sizes import format_size
 from curve_py.worker.settings import WorkerSettings
 from metaserver.entrypoints.settings import MemberSettings, MetaserverSettings
-from node_agent.settings import AgentSettings
+from node_agent.settings import AgentSettings, ReadAhead
 
 from doctools.markdown import code, codes, described, table
 
@@ -40,6 +40,7 @@ _TYPE_NAMES: tuple[tuple[object, str], ...] = (
     (Addresses, "list of addresses"),
     (list[MemberSettings], "list of tables"),
     (SizeBytes, "size"),
+    (ReadAhead | None, "size"),
     (SectorBytes, "size"),
     (BytesPerSecond, "rate"),
     (Uuid, "UUID"),
