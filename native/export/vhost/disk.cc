@@ -115,6 +115,7 @@ void Disk::transfer(Request* request, uint64_t sector) {
   if (other.bytes() != 0 || !contains(sector, data.bytes()))
     return finish(request, VIRTIO_BLK_S_IOERR);
   request->io.iov = data.parts();
+  reads_started_ += is_read;
   submit(request, is_read ? IoType::kRead : IoType::kWrite, sector * kVirtioSectorBytes,
          data.bytes());
 }

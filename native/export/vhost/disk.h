@@ -43,6 +43,7 @@ class Disk {
   void orphan_all();
 
   std::function<void()> request_ended;  // optional; also called for orphans
+  uint64_t reads_started() const { return reads_started_; }
 
  private:
   struct Request : base::ListHook {
@@ -72,6 +73,7 @@ class Disk {
   client::BlockDevice& volume_;
   const DiskOptions options_;
   Stats& stats_;
+  uint64_t reads_started_ = 0;
   base::List<Request> free_, running_, orphans_;  // they own their requests
   uint64_t orphaned_changes_ = 0;
 };

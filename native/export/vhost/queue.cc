@@ -93,8 +93,9 @@ Queue::Awaits Queue::serve() {
     fault_ = "more requests are available than the ring holds";
     return Awaits::kFrontEnd;
   }
-  for (uint32_t taken = 0; next_available_ != end; ++next_available_) {
-    if (++taken > kBatchRequests) return Awaits::kNothing;
+  const uint64_t batch_end = disk_.reads_started() + kBatchReads;
+  for (; next_available_ != end; ++next_available_) {
+    if (disk_.reads_started() == batch_end) return Awaits::kNothing;
     if (!disk_.admits()) return Awaits::kDisk;
     if (!take(ring_.head_at(next_available_))) return Awaits::kFrontEnd;
   }

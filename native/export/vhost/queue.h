@@ -14,9 +14,10 @@
 
 namespace curve::exports::vhost {
 
-// A turn takes so many requests from a queue, and an interrupt follows so many answers. With larger
-// batches, the guest, this thread and the store mostly wait for each other.
-inline constexpr uint32_t kBatchRequests = 8;
+// A turn takes so many reads from a queue, and an interrupt follows so many of their answers. With
+// larger batches, the guest, this thread and the store mostly wait for each other. Writes stay
+// together, because they share an append to the WAL.
+inline constexpr uint32_t kBatchReads = 8;
 
 // What one front end has shared with all its queues.
 struct Guest {

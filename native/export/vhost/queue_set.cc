@@ -137,7 +137,7 @@ void QueueSet::report_fault(const Slot& slot, Fault fault) {
 
 void QueueSet::request_ended() {
   if (std::exchange(awaits_disk_, false)) loop_.arm(&again_, loop_.now_ns());
-  ++answers_ < kBatchRequests ? call_at_end_of_turn() : end_turn();
+  stats_.reads < announced_reads_ + kBatchReads ? call_at_end_of_turn() : end_turn();
 }
 
 void QueueSet::call_at_end_of_turn() {
@@ -145,7 +145,7 @@ void QueueSet::call_at_end_of_turn() {
 }
 
 void QueueSet::end_turn() {
-  answers_ = 0;
+  announced_reads_ = stats_.reads;
   loop_.remove_turn_hook(&hook_);
   for (Slot& each : slots_) {
     if (each.queue.take_interrupt()) notify(each.call);

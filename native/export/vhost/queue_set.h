@@ -60,7 +60,7 @@ class QueueSet {
   const std::function<void()> retry_;
   std::deque<Slot> slots_;  // by index
   size_t first_served_ = 0;
-  uint32_t answers_ = 0;  // since the last interrupts
+  uint64_t announced_reads_ = 0;  // at the last interrupts
   bool awaits_disk_ = false;
   io::Timer again_;
   io::TurnHook hook_;

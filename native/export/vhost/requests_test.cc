@@ -110,11 +110,11 @@ TEST_F(Vhost, RequestsBeyondTheLimitWaitInTheirRings) {
   volume.holds = true;
   const RingDescriptor request = driver.indirect(read(0));
   for (int i = 0; i < 5000; ++i) large.post({request});
-  loop.run_turns(5000 / kBatchRequests);
+  loop.run_turns(5000 / kBatchReads);
   const Parts other = hold(read(0));
   EXPECT_EQ(volume.held.size(), Disk::kInflightMax);
   release();
-  loop.run_turns(5000 / kBatchRequests);
+  loop.run_turns(5000 / kBatchReads);
   EXPECT_EQ(large.used_index(), 5000);
   EXPECT_EQ(status(other), kOk);
 }
