@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [sanitize, fuzz, tsan, seeds, mutants, models, long, vm, aarch64, kubernetes]
+        stage: [sanitize-sim, sanitize, fuzz, tsan, seeds, mutants, models, long, vm, aarch64, kubernetes]
     uses: ./.github/workflows/run.yml
     with:
       command: tools/test --only ${{ matrix.stage }}
