@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from curve_py.bench.ending import ended_in_order
-from curve_py.cli.bench.figures import print_figures
+from curve_py.cli.bench.figures import CheckOption, print_figures
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.errors import InvalidError
@@ -30,9 +30,7 @@ def run(
     small_size: Annotated[str, typer.Option(metavar="S", help="The small volume's size.")] = "1GiB",
     large_size: Annotated[str, typer.Option(metavar="S", help="The large one's size.")] = "10GiB",
     runs: Annotated[int, typer.Option(min=1, max=20, help="Runs of each timed measurement.")] = 3,
-    check: Annotated[
-        bool, typer.Option("--check", help="Exit with 1 when a figure misses its limit.")
-    ] = False,
+    check: CheckOption = False,
     json: JsonOption = False,
 ) -> None:
     """Measure backups to S3, and the time until a restored volume can be read.

@@ -9,7 +9,13 @@ import typer
 from curve_py.bench.bad_link import delayed_network
 from curve_py.bench.device_settings import CHUNKSERVERS, measure
 from curve_py.bench.ending import ended_in_order
-from curve_py.cli.bench.figures import RoundTripOption, RunsOption, both_sides, print_figures
+from curve_py.cli.bench.figures import (
+    CheckOption,
+    RoundTripOption,
+    RunsOption,
+    both_sides,
+    print_figures,
+)
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.errors import InvalidError
@@ -27,9 +33,7 @@ def run(
         str, typer.Option(metavar="SIZE", help="A read-ahead to measure beside the default.")
     ] = "4MiB",
     round_trip: RoundTripOption = None,
-    check: Annotated[
-        bool, typer.Option("--check", help="Exit with 1 when a figure misses its limit.")
-    ] = False,
+    check: CheckOption = False,
     json: JsonOption = False,
 ) -> None:
     """Compare a device's read-ahead and cache mode with those of version 0.3.0.

@@ -12,6 +12,9 @@ from curve_py.bench.verdict import VERDICT_COLUMNS, Figure
 from curve_py.cli.options import seconds_option
 from curve_py.cli.output import Output
 
+CheckOption = Annotated[
+    bool, typer.Option("--check", help="Exit with 1 when a figure misses its limit.")
+]
 RunsOption = Annotated[int, typer.Option(min=1, max=50, help="Runs of each measurement.")]
 SecondsOption = Annotated[float, seconds_option(meaning="Length of each run of fio.", least=1)]
 RoundTripOption = Annotated[

@@ -11,6 +11,7 @@ from curve_py.bench.locality.rows import ROWS, measure
 from curve_py.bench.locality.runs import Runs
 from curve_py.bench.paths import choose_path
 from curve_py.cli.bench.figures import (
+    CheckOption,
     RunsOption,
     SecondsOption,
     ThroughOption,
@@ -32,9 +33,7 @@ def run(
         float, seconds_option("--round-trip", meaning="Round trip between two zones, like 1ms.")
     ] = 0.001,
     through: ThroughOption = None,
-    check: Annotated[
-        bool, typer.Option("--check", help="Exit with 1 when a figure misses its limit.")
-    ] = False,
+    check: CheckOption = False,
     json: JsonOption = False,
 ) -> None:
     """Measure what locality gains between three zones, and what it costs on one host.

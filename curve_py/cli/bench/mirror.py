@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from curve_py.bench.ending import ended_in_order
-from curve_py.cli.bench.figures import print_figures
+from curve_py.cli.bench.figures import CheckOption, print_figures
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.errors import InvalidError
@@ -20,9 +20,7 @@ def run(
     size: Annotated[str, typer.Option(metavar="S", help="The small volume's size.")] = "256MiB",
     rounds: Annotated[int, typer.Option(min=10, max=10_000, help="Rounds to count.")] = 500,
     intervals: Annotated[int, typer.Option(min=1, max=360, help="Of 10 s, for the lag.")] = 6,
-    check: Annotated[
-        bool, typer.Option("--check", help="Exit with 1 when a figure misses its limit.")
-    ] = False,
+    check: CheckOption = False,
     json: JsonOption = False,
 ) -> None:
     """Measure a mirror's lag, the cost of its rounds, and promotions.

@@ -9,7 +9,7 @@ import typer
 from curve_py.bench.ending import ended_in_order
 from curve_py.bench.terabytes import SMALL_BYTES, measure
 from curve_py.bench.verdict import Figure
-from curve_py.cli.bench.figures import print_figures
+from curve_py.cli.bench.figures import CheckOption, print_figures
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.errors import InvalidError
@@ -34,9 +34,7 @@ def run(
     writes: Annotated[
         int, typer.Option(min=1000, max=100_000_000, help="Random writes in each measurement.")
     ] = 500_000,
-    check: Annotated[
-        bool, typer.Option("--check", help="Exit with 1 when a figure misses its limit.")
-    ] = False,
+    check: CheckOption = False,
     json: JsonOption = False,
 ) -> None:
     """Measure a chunkserver whose store is large and full, on a sparse device.

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from typing import Annotated
 
-import typer
-
 from curve_py.bench.ending import ended_in_order
 from curve_py.bench.vhost_user import measure
-from curve_py.cli.bench.figures import RunsOption, both_sides, print_figures
+from curve_py.cli.bench.figures import CheckOption, RunsOption, both_sides, print_figures
 from curve_py.cli.options import JsonOption, seconds_option
 from curve_py.cli.output import Output
 
@@ -17,9 +15,7 @@ from curve_py.cli.output import Output
 def run(
     runs: RunsOption = 3,
     seconds: Annotated[float, seconds_option(meaning="Rough length of each run.", least=1)] = 3.0,
-    check: Annotated[
-        bool, typer.Option("--check", help="Exit with 1 when a figure misses its limit.")
-    ] = False,
+    check: CheckOption = False,
     json: JsonOption = False,
 ) -> None:
     """Compare a vhost-user export with NBD and with the fio engine.
