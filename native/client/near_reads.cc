@@ -9,7 +9,7 @@ namespace {
 // The upper bound is below ClientOptions::slow_ns, so no follower is tested as a slow leader.
 constexpr uint64_t kPatienceMinNs = 5'000'000, kPatienceMaxNs = 50'000'000, kPatienceFactor = 4;
 constexpr uint64_t kAvoidMinNs = 10'000'000, kAvoidMaxNs = 5'000'000'000;
-constexpr uint64_t kRelapseNs = 100'000'000;
+constexpr uint64_t kRelapseNs = 100'000'000, kAnswersPerFailureMin = 10;
 
 base::ChunkRange range_of(const Piece& piece) {
   return {.chunk = piece.chunk, .offset_bytes = piece.offset_bytes, .bytes = piece.bytes};
@@ -31,8 +31,11 @@ std::optional<Index> index_in(const wire::Frame& frame, size_t other_bytes = 0) 
 }  // namespace
 
 void Avoidance::begin(uint64_t now_ns) {
+  ++failures;
   if (now_ns < until_ns) return;
-  const bool relapses = now_ns < until_ns + kRelapseNs;
+  const bool relapses =
+      now_ns < until_ns + kRelapseNs && answers < kAnswersPerFailureMin * failures;
+  answers = failures = 0;
   length_ns = std::clamp(relapses ? 2 * length_ns : 0, kAvoidMinNs, kAvoidMaxNs);
   until_ns = now_ns + length_ns;
 }
@@ -123,6 +126,7 @@ void NearReads::on_reply(Piece* read, const wire::ReplyBody& reply, wire::Frame&
     return fall_back(read);
   }
   add_sample(near_ns_, now - read->sent_ns);
+  ++read->link->slow.answers;
   const auto needed = near.table.needed(range_of(*read), reply.term, now);
   if (!needed || *index < *needed || reply.term != read->copyset->term || !client_.map.exclusive)
     return fall_back(read);

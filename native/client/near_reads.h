@@ -15,10 +15,12 @@ namespace curve::client {
 // both bits, and its number in between.
 inline constexpr uint64_t kProbeTag = 1ULL << 63, kGrantTag = 1ULL << 62;
 
-// Keeps near reads away from a store for a time, which doubles with each quick relapse.
+// Keeps near reads away from a store for a time, which doubles with each quick relapse. Every busy
+// disk is late now and then, so a failure among many answers is no relapse.
 struct Avoidance {
   void begin(uint64_t now_ns);
   uint64_t until_ns = 0, length_ns = 0;
+  uint64_t answers = 0, failures = 0;  // since it last began
 };
 
 // A copyset gets this when it first has a follower that is nearer than its leader.

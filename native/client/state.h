@@ -61,9 +61,7 @@ struct Piece : base::ListHook {  // in a link's inflight list, in a copyset's wa
   base::Buffer payload;
   uint32_t payload_at = 0;
 
-  bool is_change() const {
-    return type == wire::FrameType::kWrite || type == wire::FrameType::kZero;
-  }
+  bool is_change() const { return wire::is_change(type); }
 };
 
 // The connection to one store.

@@ -59,6 +59,10 @@ enum class FrameType : uint8_t {
   kMembers = 62,             // which metaservers there are, and which there should be
 };
 
+constexpr bool is_change(FrameType type) {
+  return type == FrameType::kWrite || type == FrameType::kZero;
+}
+
 struct FrameHeader {
   uint16_t magic = kMagic;
   uint8_t version = kVersion;

@@ -90,8 +90,21 @@ class Site:
         return near_reads(volume) - before
 
     def verify_near(self, volume):
-        """Until a follower has answered for every slot, so that all of its data is checked."""
-        wait(lambda: self.verify(volume) == SLOTS, "a pass of near reads only")
+        """Until a follower has answered for every slot, so that all of its data is checked. The
+        leader takes over any read that is late, so on a busy machine that takes several passes.
+        """
+        left = set(range(SLOTS))
+
+        def slots_left():
+            for slot in sorted(left):
+                before = near_reads(volume)
+                self.ledger.check_read(volume, slot)
+                assert not self.ledger.stale
+                if near_reads(volume) > before:
+                    left.remove(slot)
+            return len(left)
+
+        eventually(slots_left, "near reads", holds=lambda count: count == 0, seconds=BOUND_SECONDS)
 
     @contextlib.contextmanager
     def load(self, volume):

@@ -275,9 +275,7 @@ void Frontend::send_reply(Request& request, Code code) {
   if (code != Code::kOk) ++store_.counters.refused;
   wire::Connection& connection = *request.session->connection;
   const auto body = wire::body_bytes(reply);
-  const bool is_change =
-      request.type == wire::FrameType::kWrite || request.type == wire::FrameType::kZero;
-  if (code == Code::kOk && (is_change || gives_grant(request))) {
+  if (code == Code::kOk && (wire::is_change(request.type) || gives_grant(request))) {
     connection.send(wire::FrameType::kReply, request.tag, body,
                     wire::body_bytes(request.copyset->applied));
   } else if (code == Code::kOk && request.type == wire::FrameType::kRead) {

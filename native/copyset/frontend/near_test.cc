@@ -31,6 +31,16 @@ struct Near : LayeredSpine {
     for (int i = 0; i < 10; ++i) EXPECT_EQ(read(), Code::kOk);
     return client->stats().near_reads > before;
   }
+  // Returns whether the read was sent to the follower, whose answer is late.
+  bool read_waits() {
+    world->network().stall_connections(near_store, kServersMax, world->now_ns() + 8 * kMillisecond);
+    Io& request = requests.emplace_back();
+    submit(request, client::IoType::kRead, 0, Image(kSectorBytes));
+    wait(4 * kMillisecond);
+    const bool waits = !request.ended;
+    wait(16 * kMillisecond);
+    return waits;
+  }
   void cut_off(int store) {
     for (int other = 0; other < 3; ++other) {
       world->network().cut(other, store);
@@ -66,6 +76,19 @@ TEST_F(Near, AFollowerThatDoesNotAnswerIsPassedOverUntilItDoes) {
   world->network().heal_all();
   wait(kSecond);
   EXPECT_TRUE(reads_near());
+}
+
+TEST_F(Near, AFollowerThatIsSeldomLateKeepsServing) {
+  for (int round = 0; round < 20; ++round) {
+    ASSERT_TRUE(read_waits()) << round;
+    ASSERT_TRUE(reads_near() && reads_near()) << round;
+  }
+}
+
+TEST_F(Near, AFollowerThatIsAlwaysLateIsAskedMoreAndMoreRarely) {
+  int waits = 0;
+  for (int round = 0; round < 100; ++round) waits += read_waits() ? 1 : 0;
+  EXPECT_LT(waits, 12);
 }
 
 TEST_F(Near, AFollowerWithoutALeaderServesNothing) {
