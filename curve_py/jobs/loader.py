@@ -219,5 +219,6 @@ class LoadJob(Job):
         with self._demand:
             self._demand_threads.shutdown(wait=False, cancel_futures=True)
         if self._is_cancelled:
-            self._release_source()
+            with self._opening:  # a late fetch may be opening the source, which reserves it again
+                self._release_source()
         self._detach()

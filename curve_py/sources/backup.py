@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import threading
 import time
 
@@ -29,7 +30,7 @@ class BackupSource(BackupReader):
         self._reader = f"{transfer.started_at_ms}@{transfer.name}"
         self._notes = ClusterNotes(repository, call)
         self._reporting = threading.Lock()
-        self._is_marked = False
+        self._marking = threading.Lock()  # no mark may arrive after the release
         self._next_mark = 0.0
         self._mark()
 
@@ -46,14 +47,17 @@ class BackupSource(BackupReader):
 
     def _mark(self) -> None:
         """A failure does not stop the restore, because the repository may be read-only or full."""
-        if not self._is_marked and time.monotonic() >= self._next_mark:
-            self._next_mark = time.monotonic() + _MARK_AGAIN_SECONDS
-            with contextlib.suppress(CurveError):
+        if time.monotonic() < self._next_mark:
+            return
+        with self._marking, contextlib.suppress(CurveError):
+            if time.monotonic() >= self._next_mark:
+                self._next_mark = time.monotonic() + _MARK_AGAIN_SECONDS
                 cluster = self._notes.incarnation(self._backup.volume)
                 self._repository.mark_reader(self._backup, self._reader, cluster)
-                self._is_marked = True
+                self._next_mark = math.inf
 
     def release(self) -> None:
         """No worker will read the backup for this load again."""
-        with contextlib.suppress(CurveError):
+        with self._marking, contextlib.suppress(CurveError):
+            self._next_mark = math.inf
             self._repository.unmark_reader(self._backup, self._reader)

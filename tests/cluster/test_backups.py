@@ -126,7 +126,7 @@ def test_a_chain_under_writes_and_discards(client, model, url, tmp_path):
         task_id = restored(client, model, names[number], "link", url)
         model.verify("link")
         client.transfers().wait(task_id)
-        eventually(lambda: not any("reader-" in key for key in keys(url)))
+        eventually(lambda: not any("reader-" in key for key in keys(url)), "the end of the mark")
         BackupCatalog(url).delete(names[number])
         model.verify("link")
         model.delete("link")

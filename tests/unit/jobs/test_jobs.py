@@ -45,6 +45,28 @@ def test_a_fenced_load_attaches_again_and_finishes(tmp_path):
     assert (fenced.is_closed, fresh.is_closed) == (True, True)
 
 
+def test_a_load_releases_a_source_that_a_fetch_opens_at_its_end(tmp_path):
+    (image := tmp_path / "image").write_bytes(b"x" * BLOCK_BYTES)
+    opening, may_open, released = (threading.Event() for _ in range(3))
+
+    def open_source():
+        opening.set()
+        may_open.wait()
+        source = open_file(str(image))
+        source.release = released.set
+        return source
+
+    job = LoadJob(pb.TransferAssignment(), Turns(1), open_source, lambda: (MemoryBase(False), "1"))
+    job.want(0)
+    opening.wait()
+    job.stop(cancelled=True)
+    job.thread.start()
+    job.thread.join(0.2)  # lets it get as far as it can
+    may_open.set()
+    job.thread.join()
+    assert released.is_set()
+
+
 def problems_after(*answers):
     """Runs a worker whose heartbeats get these answers, and returns its problem after each."""
     left, problems, stop = list(answers), [], threading.Event()
