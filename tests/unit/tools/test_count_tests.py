@@ -7,7 +7,7 @@ import pytest
 from harness.paths import ROOT
 
 PASSED = '<testcase classname="tests.test_a" name="test_passes"/>'
-FAILED = '<testcase classname="tests.test_a" name="test_fails"><failure/></testcase>'
+FAILED = '<testcase classname="test_a" name="test_c"><failure message="x&#10; y"/></testcase>'
 SKIPPED = '<testcase classname="{}" name="test_b"><skipped message="no browser"/></testcase>'
 
 
@@ -15,7 +15,7 @@ SKIPPED = '<testcase classname="{}" name="test_b"><skipped message="no browser"/
     ("cases", "counts", "code", "said"),
     [
         (PASSED, "1 0 0", 0, ""),
-        (PASSED + FAILED, "1 1 0", 1, ""),
+        (PASSED + FAILED, "1 1 0", 1, "test_a.test_c failed: x y\n"),
         (PASSED + SKIPPED.format("tests.cluster.control.test_ipv6"), "1 0 1", 0, ""),
         (PASSED + SKIPPED.format("test_a"), "1 1 0", 1, "test_a.test_b was skipped (no browser)"),
         ("", "0 1 0", 1, "No test has run"),
