@@ -29,6 +29,7 @@ from curve_py.records.chunkservers import store_id_bytes
 from curve_py.version import VERSION
 
 BOUND_SECONDS = 120
+TURN_LOCALITY_ON = ("pool", "update", "default", "--locality", "host")
 
 pytestmark = pytest.mark.timeout(3600)  # the first run builds the release
 
@@ -329,6 +330,7 @@ def test_a_rolling_upgrade_with_snapshots_and_backups(mixed):
 def test_a_rolling_upgrade_with_deletions_can_be_taken_back(mixed):
     load, idle_writes = start_clients(mixed)
     for name in (*mixed.metaservers, *mixed.chunkservers):
+        assert mixed.run(*TURN_LOCALITY_ON).returncode == 1  # an old leader would not delay fences
         mixed.old_curve("snapshot", "create", "busy@passing")
         restart_in_turn(mixed, name)
         mixed.old_curve("snapshot", "delete", "busy@passing")
@@ -339,6 +341,10 @@ def test_a_rolling_upgrade_with_deletions_can_be_taken_back(mixed):
             mixed.restart(name, old)
             load.goes_on()
     mixed.curve("feature", "enable")
+    with mixed.connect() as cluster:
+        assert cluster.pools()[0].locality == "off"
+    mixed.curve(*TURN_LOCALITY_ON)
+    load.goes_on()
     check_an_old_client_uses_a_loading_volume(mixed)
     check_content_once_strict(mixed, load, idle_writes)
 
