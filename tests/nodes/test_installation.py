@@ -196,7 +196,7 @@ def test_local_disks_of_managed_nodes_need_consent_and_can_be_left(bed):
 
 
 def is_whole(bed):
-    if sum(map(is_ready, bed.servers().values())) < 6:
+    if list(map(is_ready, bed.servers().values())) != [True] * 6:  # an heir would be a seventh
         return False
     codes = {each["code"] for each in bed.curve("health", check=False)["findings"]}
     bed.note(codes)

@@ -53,9 +53,8 @@ class Replacement:
             self.cluster.remove_chunkserver(store.store_id, lost=True)
         for place in places:
             if place.is_metaserver:
-                self.successors.renew(place)
-            else:
-                discard(self.release, place)
+                self.successors.appoint(place)
+            discard(self.release, place)
         self.successors.admit()
         return [place.name for place in places]
 

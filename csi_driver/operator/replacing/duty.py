@@ -41,6 +41,7 @@ STALL_SECONDS = 300.0  # without progress, after which a move no longer holds dr
 CROWD_SECONDS = 1800.0  # without a free node, after which a store joins others on theirs
 _REFUSAL_SECONDS = 30.0  # a copyset also looks unwell while its leader or its voters change
 _POOLS_SECONDS = 4.0
+_VACANT_SECONDS = 12.0  # kubectl repeats an eviction every 5 s, the cluster autoscaler every 10 s
 _LOOK = "See the events of the servers' Pods and claims, and `curve task list`."
 # These keep autoscalers from choosing a node whose disk has a server's data.
 _PINS = {
@@ -175,6 +176,18 @@ class Replacements:
             raise ConflictError(f"The drain guard of the node {place.node} has not started.")
         self._drains.take_turn(self._cluster.client, view, place)
 
+    def _vacate(self, scene: Scene, place: Place) -> bool:
+        """Stops a server that is given up, and returns whether a new one may take its Pod's name.
+
+        A drain repeats a refused eviction by name. If a new server had the name by then, its budget
+        would hold that drain up for ever. No budget protects a terminating or pending Pod.
+        """
+        if place.node not in scene.evicting or place.heir_of:
+            return True
+        if place.pod and place.pod.spec and place.pod.spec.nodeName:
+            self._release.delete_pod(place.name)
+        return self._timers.seconds(place.uid, "vacant") >= _VACANT_SECONDS
+
     def _replica_counts(self) -> list[int]:
         if time.monotonic() >= self._pools_due:
             with contextlib.suppress(CurveError):
@@ -206,7 +219,7 @@ class Replacements:
         view = look(self._cluster.client)
         self._note_identities(places, scene, view)
         take_turn = partial(self._take_turn, scene, view)
-        is_settled = self._settle_metaservers(places, outcome)
+        is_settled = self._settle_metaservers(places, scene, outcome)
         unsure = [
             place
             for place in filter(self._may_move, places)
@@ -224,9 +237,8 @@ class Replacements:
                 if is_alone and fate is Fate.LEAVES:
                     outcome.held.add(place.node)
         if unsure := [place for place in unsure if not place.is_metaserver]:
-            self._move_stores(
-                unsure, Stores(self._cluster, heirs, scene, take_turn), scene, outcome
-            )
+            stores = Stores(self._cluster, heirs, scene, take_turn, partial(self._vacate, scene))
+            self._move_stores(unsure, stores, scene, outcome)
         elif not outcome.moving and all(place.is_ready for place in scene.places):
             self._spread_out(scene, heirs, take_turn, outcome)
 
@@ -263,7 +275,7 @@ class Replacements:
                 if isinstance(found[0], bytes):
                     annotate(self._release, place.claim, STORE, uuid_text(found[0]))
 
-    def _settle_metaservers(self, places: Sequence[Place], outcome: Outcome) -> bool:
+    def _settle_metaservers(self, places: Sequence[Place], scene: Scene, outcome: Outcome) -> bool:
         """Carries on with successors that have no vote yet, and returns whether there are none."""
         if (recorded := self._successors.recorded()) == self._voting:
             return True
@@ -273,8 +285,8 @@ class Replacements:
             self._voting = recorded
             return True
         for place in (each for each in places if each.is_metaserver and each.ordinal in recorded):
-            if recorded[place.ordinal] == successor_of(place):
-                self._successors.renew(place)
+            if recorded[place.ordinal] == successor_of(place) and self._vacate(scene, place):
+                discard(self._release, place)
             if recorded[place.ordinal] not in voters:
                 self._try(place, outcome, self._admit)
         return False
@@ -296,6 +308,8 @@ class Replacements:
                 "It is the only metaserver.",
                 "Add two, as docs/guides/kubernetes-recovering.md#replacing-a-metaserver says.",
             )
+        if self._successors.recorded().get(place.ordinal) == successor_of(place):
+            return "The old metaserver stops."
         if not scene.nodes_for_metaserver(place, pod_spec_of(heirs.sets[place.set_name])):
             raise NoRoomError
         old = self._successors.member(place.ordinal)
@@ -306,7 +320,9 @@ class Replacements:
             take_turn(place)
         text = f"A new metaserver replaces the one on {place.node}."
         record_event(self._release.api, place.claim, "ServerLeaves", text)
-        self._successors.renew(place)
+        self._successors.appoint(place)
+        if self._vacate(scene, place):
+            discard(self._release, place)
         return "The new metaserver has not joined."
 
     def _move_stores(

@@ -44,10 +44,15 @@ class NoRoomError(ConflictError):
 
 class Stores:
     def __init__(
-        self, cluster: Cluster, heirs: Heirs, scene: Scene, take_turn: Callable[[Place], None]
+        self,
+        cluster: Cluster,
+        heirs: Heirs,
+        scene: Scene,
+        take_turn: Callable[[Place], None],
+        vacate: Callable[[Place], bool],
     ) -> None:
         self._cluster, self._heirs, self._scene, self._take_turn = cluster, heirs, scene, take_turn
-        self._release = heirs.release
+        self._release, self._vacate = heirs.release, vacate
         status = cluster.status()
         self._all = status.chunkservers
         self._replica_counts = [pool.replica_count for pool in cluster.pools()] or [0]
@@ -113,6 +118,8 @@ class Stores:
             raise ConflictError(f"Its heir cannot restart on {heir.node}.", "Uncordon that node.")
         self._take_turn(heir)
         self._remove(self.of(place))
+        if not self._vacate(place):
+            return "The old chunkserver stops."
         annotate(self._release, heir.claim, HANDS_OVER, "true")
         self._heirs.hand_over(heir)
         return "It restarts on the volume of its heir."
@@ -132,6 +139,8 @@ class Stores:
                 return "A new chunkserver has not started."
             raise
         self._remove(self.of(place))
+        if not self._vacate(place):
+            return "The old chunkserver stops."
         discard(self._release, place)
         return "Its claim is being deleted."
 

@@ -1,4 +1,4 @@
-"""Gives a metaserver a new identity and an empty claim.
+"""Gives a metaserver a new identity, with which it can start on an empty claim.
 
 A metaserver cannot return empty under its id (R1). The founding record therefore maps the id that
 the chart gives a metaserver to that of its successor, which the Pod's start script reads. Every
@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from lightkube.resources.core_v1 import ConfigMap
 
-from csi_driver.operator.places import Place, discard
+from csi_driver.operator.places import Place
 from csi_driver.operator.release import Release
 from curve_py.addresses import numeric_address
 from curve_py.client import Cluster
@@ -57,11 +57,11 @@ class Successors:
                 "Start those that are down, or see docs/guides/kubernetes-recovering.md.",
             )
 
-    def renew(self, place: Place) -> None:
+    def appoint(self, place: Place) -> None:
+        """The successor starts once the caller has discarded the place."""
         release = self.release
         patch = {"data": {self.metaserver_ids[place.ordinal]: successor_of(place)}}
         release.api.patch(ConfigMap, self.record_name, patch, namespace=release.namespace)
-        discard(release, place)
 
     def admit(self) -> None:
         """The leader refuses a successor while its predecessor still answers at their address."""

@@ -240,23 +240,24 @@ class SmallBed:
     def drain(self, node, *, cordon=True, seconds=SECONDS):
         """Evicts all Pods but those of DaemonSets. Raises WaitTimeoutError, and never forces.
 
-        Like `kubectl drain`, it does not wait for Pods that arrive later.
+        Like `kubectl drain`, it does not wait for Pods that arrive later, and it repeats a refused
+        eviction every 5 seconds by name, even if another Pod has that name by then.
         """
 
         def remaining():
-            pods = [pod["metadata"] for pod in self.pods(node=node).values()]
-            pods = [each for each in pods if each["uid"] in listed]
-            pods = [each for each in pods if "DaemonSet" not in str(each.get("ownerReferences"))]
-            for each in pods:
-                if "deletionTimestamp" not in each:
-                    self.evict(each["name"], each["namespace"])
-            return [each["name"] for each in pods]
+            for name, namespace in sorted(refused):
+                if self.evict(name, namespace) or not self.api.get("pods", name, namespace):
+                    refused.remove((name, namespace))
+            present = {pod["metadata"]["uid"] for pod in self.pods(node=node).values()}
+            return sorted(refused) + [each["name"] for each in listed if each["uid"] in present]
 
         self.note(f"draining {node}")
         if cordon:
             self.cordon(node)
-        listed = {pod["metadata"]["uid"] for pod in self.pods(node=node).values()}
-        patience = {"seconds": seconds, "pause_seconds": 2}
+        listed = [pod["metadata"] for pod in self.pods(node=node).values()]
+        listed = [each for each in listed if "DaemonSet" not in str(each.get("ownerReferences"))]
+        refused = {(each["name"], each["namespace"]) for each in listed}
+        patience = {"seconds": seconds, "pause_seconds": 5}
         self.wait(remaining, f"{node} is drained", holds=lambda pods: pods == [], **patience)
 
     def power_off(self, node):
