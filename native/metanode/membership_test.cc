@@ -313,8 +313,8 @@ TEST_F(Metaservers, WhatOneOfThreeStillHasIsNotLost) {
   ASSERT_TRUE(goes_on());
   const std::vector<std::string> before = running_[0]->committed();
   running_.erase(0);
+  for (const size_t i : {1, 2}) lose(i);  // or the first would learn of the cluster from the second
   for (const size_t i : {1, 2}) {
-    lose(i);
     Options options = options_of(i, list({0, 1, 2}));
     options.bootstrap = options.rescue = true;
     start(i, std::move(options));

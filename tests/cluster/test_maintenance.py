@@ -94,6 +94,8 @@ def test_io_goes_on_and_nothing_is_rebuilt_during_a_maintenance(cluster, client,
 
 @pytest.mark.long
 def test_a_chunkserver_is_not_called_safe_to_stop_after_another_has_failed(cluster, client, curve):
+    curve("chunkserver drain chunkserver-4")  # a rebuild on it would soon make the stop safe
+    eventually(lambda: not cluster.chunkserver(client, "chunkserver-4").assigned_count)
     eventually(lambda: is_settled(client))
     curve("chunkserver maintenance on chunkserver-1")
     cluster.kill("chunkserver-2")
@@ -101,6 +103,7 @@ def test_a_chunkserver_is_not_called_safe_to_stop_after_another_has_failed(clust
     assert "would stop the I/O" in curve("chunkserver maintenance on chunkserver-1", fails=True)
     cluster.up()
     curve("chunkserver maintenance off chunkserver-1")
+    curve("chunkserver undrain chunkserver-4")
 
 
 @pytest.mark.long
