@@ -37,20 +37,18 @@ def test_the_same_command_works_and_warns(one_node):
 @pytest.mark.parametrize("one_node", ["dual-ipv6-first"], indirect=True)
 def test_a_failed_installation_can_be_removed_or_corrected(one_node):
     bed = one_node
-    refusal(bed.install_chart, "--set=image.tag=missing", "--timeout=10s", *APART)
-    assert bed.get("jobs", "-n", NAMESPACE)["items"]
-    bed.helm("uninstall", RELEASE, "-n", NAMESPACE)
-    eventually_on_bed(
-        lambda: not bed.get("pods", "-n", NAMESPACE, f"-l{COMPONENT}!=pool")["items"],
-        "the Pods to go",
-        seconds=300,
-    )
-    [left] = bed.get("jobs", "-n", NAMESPACE)["items"]
-    assert left["spec"]["activeDeadlineSeconds"]
-    bed.kubectl("delete", "jobs", "--all", "-n", NAMESPACE)
+    for checks, hook in (("true", "preflight"), ("false", "pool")):
+        values = f"--set=image.tag=missing,checkNodes={checks}"
+        refusal(bed.install_chart, values, "--timeout=10s", *APART)
+        bed.helm("uninstall", RELEASE, "-n", NAMESPACE)
+        others = ("pods", "-n", NAMESPACE, f"-l{COMPONENT}!={hook}")
+        eventually_on_bed(lambda o=others: not bed.get(*o)["items"], "the Pods to go", seconds=300)
+        [left] = bed.get("jobs", "-n", NAMESPACE)["items"]  # Helm never deletes a hook's Job
+        assert left["spec"]["activeDeadlineSeconds"]
+        bed.kubectl("delete", "jobs", "--all", "-n", NAMESPACE)
 
     # Three chunkservers on one node are not three servers, so the pool is refused.
-    refusal(bed.install_chart, "--timeout=10s", *APART)
+    refusal(bed.install_chart, "--timeout=60s", *APART)  # the check of the node comes first
     log = ("logs", f"-l{COMPONENT}=pool", "-n", NAMESPACE)
     eventually_on_bed(lambda: "different servers" in bed.kubectl(*log), "the refusal", seconds=300)
 
