@@ -117,6 +117,8 @@ def _written_for(directory: ClusterDirectory, config: Path) -> Path | None:
         return None
     home = store.parent.parent
     is_usual_store = store == ClusterDirectory(home).data_dir(config.stem)
+    if is_usual_store and is_same_file(home, directory.path):
+        return home  # without a look at the store, whose disk may hang
     if is_usual_store and secret == home / "secret" and not _is_elsewhere(directory, config, store):
         return home
     # One of the two was edited; the other counts only if it leads to this cluster's description.

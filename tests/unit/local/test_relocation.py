@@ -270,3 +270,16 @@ def test_only_a_later_keyring_may_require_less(tmp_path):
     with pytest.raises(ConfigError, match="would lose TLS for data"):
         check_protection(tmp_path, earlier, tmp_path / "secret")
     check_protection(tmp_path, later, tmp_path / "secret")
+
+
+def test_a_directory_in_its_place_is_judged_without_its_disks(original, monkeypatch):
+    """Every command asks this, also while the disk of one server hangs."""
+    asked = []
+    for name in ("stat", "lstat"):
+        real = getattr(os, name)
+        monkeypatch.setattr(
+            os, name, lambda path, real=real, **more: asked.append(path) or real(path, **more)
+        )
+    assert find_origin(original) is None
+    assert asked
+    assert [path for path in asked if str(original.path / "data") in str(path)] == []

@@ -7,6 +7,7 @@
 
 from __future__ import annotations
 
+import faulthandler
 import os
 import subprocess
 import sys
@@ -18,6 +19,7 @@ from pathlib import Path
 from cluster.seams import runner
 from cluster.seams.content import BLOCK, Content
 from cluster.seams.model import Pool, Volume
+from cluster.seams.stories.launch import STORY_SECONDS_MAX
 from cluster.seams.stories.losses import Losses
 from cluster.seams.stories.machines import CHUNKSERVER, COPYSETS, METASERVER, Defect, Machines
 from cluster.seams.stories.plots import plot_of
@@ -250,6 +252,7 @@ def main() -> None:
     """Exits without cleaning up, which could hang. The namespaces take everything with them."""
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     forking.enable()
+    faulthandler.dump_traceback_later(STORY_SECONDS_MAX - 30)  # shows where a story hangs
     story = Story(sys.argv[1], Path(sys.argv[2]))
     wait.clusters.clear()  # a failure keeps the whole logs, so its message need not quote them
     try:
