@@ -223,6 +223,7 @@ TEST_F(RefillWithFullLog, DoesNotStopThoseWhoWriteToWhatIsWhole) {
   servers[0]->set_limits({64 << 10, 0});
   introduce(0);
   run_until([] {}, [&] { return leads(0, kIdle); });
+  wait(kSecond);  // a copyset that knows no leader yet is left out for that reason
   EXPECT_TRUE(status_of(1).syncing);
   write(kIdle, 64 << 10, 4096);
   EXPECT_TRUE(status_of(1).syncing);
