@@ -99,9 +99,10 @@ class _Runs:
         self.observer.note(next(iter(sides)).title)
         turns = [base, *sides.values()]
         rates: list[list[float]] = [[] for _ in turns]
-        for _ in range(self.count):
-            for side, found in zip(turns, rates, strict=True):
-                found.append(self.once(side, options, io_bytes).measures["iops"])
+        for number in range(self.count):
+            for step in range(len(turns)):  # each run begins with another side
+                turn = (number + step) % len(turns)
+                rates[turn].append(self.once(turns[turn], options, io_bytes).measures["iops"])
         return [t.compare("IOPS", own, rates[0]) for t, own in zip(sides, rates[1:], strict=True)]
 
     def reads(self, former: _Side, now: _Side, large_bytes: int, gain: float) -> list[Figure]:
@@ -152,7 +153,7 @@ def measure(
     if not is_sysfs_writable():
         raise UnsupportedError("The device's settings cannot be changed.", SYSFS_REMEDY)
     store_bytes, place = 2 * file_bytes + 2048 * _MIB, network.place if network else None
-    syncs = file_bytes // (4 * _MIB)
+    syncs = file_bytes // _MIB
     with contextlib.ExitStack() as stack:
         enter = stack.enter_context
         local = enter(temporary_cluster(observer, CHUNKSERVERS, store_bytes, place=place))
@@ -169,15 +170,21 @@ def measure(
         system.wait_drained()
         figures = runs.reads(former, now, large_bytes, 3.0 if network else 1.7)
         figures.append(runs.amplification(now))
-        etcd = _ratio("etcd", "etcd's log", 1.2 if is_loop and not network else _NO_SLOWER)
-        figures += runs.compare(_ETCD, 2 * syncs * 2300, former, {etcd: now})
-        sides = {_ratio("append", "append and fsync"): now}
         point = enter(mounted_ext4(fast, work, "-O", "fast_commit"))
-        sides[_ratio("append_fast_commit", "append, fast_commit")] = _Side.found(point, fast)
+        others = {"fast_commit": _Side.found(point, fast)}
         try:
             output_of(["mkfs.xfs", "-q", xfs])
-            point = enter(mounted(xfs, "xfs", work))
-            sides[_ratio("append_xfs", "append, XFS")] = _Side.found(point, xfs)
+            others["XFS"] = _Side.found(enter(mounted(xfs, "xfs", work)), xfs)
         except CurveError as error:
             observer.note(f"XFS is not measured: {error.message}")
-        return figures + runs.compare(_APPEND, syncs * 4096, former, sides), reached.device_type
+        etcd = _ratio("etcd", "etcd's log", 1.2 if is_loop and not network else _NO_SLOWER)
+        for target, options, io_bytes in (
+            (etcd, _ETCD, 2 * syncs * 2300),
+            (_ratio("append", "append and fsync"), _APPEND, syncs * 4096),
+        ):
+            sides = {target: now} | {
+                _ratio(f"{target.name}_{name.lower()}", f"{target.title}, {name}"): side
+                for name, side in others.items()
+            }
+            figures += runs.compare(options, io_bytes, former, sides)
+        return figures, reached.device_type
