@@ -22,7 +22,7 @@ def expand_home(path: Path | str) -> Path:
     A path that exists as it is written stays as it is. Version 0.1.0 created directories named "~",
     and a service must not leave the store that it has there for a new, empty one.
     """
-    if not os.fspath(path).startswith("~") or os.path.lexists(path):
+    if not str(Path(path)).startswith("~") or os.path.lexists(path):
         return Path(path)
     try:
         return Path(path).expanduser()
