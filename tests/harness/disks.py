@@ -74,7 +74,11 @@ class SmallDisk:
                 pytest.skip(f"no right to mount a file system: {done.stderr}")
 
     def fill(self) -> None:
-        """To the last byte."""
+        """To the last byte. ext4 frees a block when it merges extents, so one pass may not do."""
+        eventually(self._take_free_blocks, "the file system is full", holds=lambda left: left == 0)
+
+    def _take_free_blocks(self) -> int:
+        """Returns how many are left."""
         with open(self._filler, "ab", buffering=0) as file:
             for size in (MIB, 4096, 1):
                 try:
@@ -83,7 +87,7 @@ class SmallDisk:
                 except OSError:
                     pass
             os.fsync(file.fileno())
-        assert os.statvfs(self.mount).f_bavail == 0
+        return os.statvfs(self.mount).f_bavail
 
     def free(self) -> None:
         self._filler.unlink(missing_ok=True)
