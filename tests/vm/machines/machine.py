@@ -15,6 +15,15 @@ from vm.agent_run import WITHOUT_CMPXCHG16B
 SECONDS = 600
 
 
+def memory_size(mib):
+    """Returns a size for QEMU's options that is no multiple of 256 KiB.
+
+    With such a multiple, QEMU 7.2 misses writes of an emulated processor during a migration, so the
+    guest can arrive with stale pages. That happens without any disk too.
+    """
+    return f"{mib * 1024 + 8}K"
+
+
 def connect(path):
     connection = socket.socket(socket.AF_UNIX)
     eventually(lambda: connection.connect(str(path)) is None, retry_on=OSError)
@@ -31,7 +40,7 @@ class Machine:
         monitor, shell = (Path(self._folder.name, name) for name in ("monitor", "shell"))
         command = ["qemu-system-x86_64", "-nodefaults", "-display", "none", "-cpu", "max"]
         command += WITHOUT_CMPXCHG16B
-        command += ["-m", str(memory_mib), "-qmp", f"unix:{monitor},server=on,wait=off"]
+        command += ["-m", memory_size(memory_mib), "-qmp", f"unix:{monitor},server=on,wait=off"]
         command += ["-serial", f"file:{log}", "-serial", f"unix:{shell},server=on"]
         if disk:
             command += ["-drive", f"{disk},id=disk,if=none"]

@@ -15,7 +15,7 @@ from harness.clients.qemu_io import end_exporter
 from harness.cluster import RunningCluster
 from harness.wait import eventually
 from prometheus_client.parser import text_string_to_metric_families
-from vm.machines.machine import Machine
+from vm.machines.machine import Machine, memory_size
 
 from curve_py.local.vhost_user_exports import VhostUserExports
 
@@ -64,7 +64,7 @@ class Host:
 
     def boot(self, stack, *options):
         vm = Path(os.environ["CURVE_VM"])
-        words = [word.replace("2G", f"{MEMORY_MIB}M") for word in self._said["qemu"]]
+        words = [word.replace("2G", memory_size(MEMORY_MIB)) for word in self._said["qemu"]]
         words += ["-kernel", vm / "vmlinuz", "-initrd", vm / "vhost-user-initramfs.cpio"]
         words += [
             "-smp",
