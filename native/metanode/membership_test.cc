@@ -238,14 +238,28 @@ TEST_F(Metaservers, TwoListsDoNotTakeTurns) {
   ASSERT_TRUE(goes_on());
 }
 
+// Counts the log's lines that name one event. It must outlive the metaservers.
+class EventCount {
+ public:
+  explicit EventCount(std::string_view event) : event_(event) {
+    base::set_log_sink(
+        [](void* owner, base::LogLevel, std::string_view line) {
+          auto& self = *static_cast<EventCount*>(owner);
+          if (line.find(self.event_) != line.npos) ++self.lines_;
+        },
+        this);
+  }
+  ~EventCount() { base::set_log_sink(nullptr, nullptr); }
+  size_t lines() const { return lines_; }
+
+ private:
+  const std::string_view event_;
+  std::atomic<size_t> lines_ = 0;
+};
+
 // Its raft goes on, and with nothing to commit nobody would notice.
 TEST_F(Metaservers, OneWhoseStateMachineHangsDoesNotLeadOn) {
-  static std::atomic<size_t> hand_overs;
-  base::set_log_sink(
-      [](void*, base::LogLevel, std::string_view line) {
-        if (line.find("control_silent") != line.npos) ++hand_overs;
-      },
-      nullptr);
+  EventCount hand_overs("control_silent");
   for (const size_t i : {0, 1, 2}) start(i, list({0, 1, 2}), true);
   EXPECT_TRUE(goes_on());
   const auto leader_but = [&](const TestMember* other) -> TestMember* {
@@ -256,14 +270,13 @@ TEST_F(Metaservers, OneWhoseStateMachineHangsDoesNotLeadOn) {
   EXPECT_TRUE(eventually([&] {  // a busy machine has elections for other reasons, too
     TestMember* hung = leader_but(nullptr);
     if (!hung) return false;
-    const size_t before = hand_overs;
+    const size_t before = hand_overs.lines();
     hung->hang(true);
     const bool replaced = eventually([&] { return leader_but(hung); });  // its status is of before
     hung->hang(false);
-    return goes_on() && replaced && hand_overs > before;
+    return goes_on() && replaced && hand_overs.lines() > before;
   }));
   running_.clear();
-  base::set_log_sink(nullptr, nullptr);
 }
 
 // Whether the newest of those who have dialled `listener` still waited; then it has given up since.
@@ -370,6 +383,7 @@ TEST_F(Metaservers, WhoDoesNotKnowAnyMoreThatItIsAMemberSaysSo) {
 
 // R21: two metaservers return to a disk snapshot while the third is off, and go on.
 struct Rivals : Metaservers {
+  void TearDown() override { running_.clear(); }
   void run(const std::vector<size_t>& numbers, bool bootstrap = false) {
     running_.clear();
     for (const size_t i : numbers) start(i, list({0, 1, 2}), bootstrap);
@@ -384,7 +398,11 @@ struct Rivals : Metaservers {
     const auto third = running_.extract(2);
     EXPECT_TRUE(goes_on());
     EXPECT_EQ(third.mapped()->gave_up(), "");
+    // A majority that distrusts its own logs could still win the next election by chance.
+    EXPECT_EQ(reverts_.lines(), 0u);
   }
+
+  EventCount reverts_{"store_reverted"};
 };
 
 TEST_F(Rivals, TheWorkingMajorityStaysWhicheverStartsFirst) {
