@@ -29,6 +29,7 @@ from curve_py.luks.passphrase import Passphrase
 _NAME = re.compile(r"curve-([0-9a-f-]{36})-[0-9]+-[0-9]+")
 _LOCK_SECONDS = 30.0
 _CLEARED_BYTES = 1 << 20
+_WRITE_THROUGH = "write through\n"
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +95,7 @@ def open_mapping(
     device: str, volume_uuid: str, passphrase: Passphrase, *, is_new: bool, read_only: bool
 ) -> Mapping:
     """Formats the volume first if it `is_new` (header.py). If it is open already, this checks the
-    passphrase and grows the mapping. The mapping gets the read-ahead of `device`.
+    passphrase and grows the mapping. The mapping gets the read-ahead and cache mode of `device`.
     """
     with _locked(device) as lock:
         if mapping := _mapping_over(device, volume_uuid):
@@ -112,6 +113,7 @@ def open_mapping(
         cryptsetup("open", *options, device, name, passphrase=passphrase, inherited=[lock])
         mapping = _need_mapping(device, volume_uuid)
         set_read_ahead(mapping.device, read_ahead_of(device))
+        _inherit_write_through(mapping, device)
         if is_formatted:
             _clear_start(mapping)
         return mapping
@@ -127,6 +129,7 @@ def grow_mapping(device: str, volume_uuid: str, passphrase: Passphrase | None = 
     if mapping.size_bytes + HEADER_BYTES < size_bytes:
         with read_ahead_kept(mapping.device):
             cryptsetup("resize", mapping.name, passphrase=passphrase)
+        _inherit_write_through(mapping, device)
     return _need_mapping(device, volume_uuid)
 
 
@@ -145,6 +148,20 @@ def close_mapping(mapping: Mapping, *, deferred: bool = False) -> None:
             f"The decrypted device {mapping.device} cannot be closed: {said}. {users}".strip(),
             "Unmount it, and stop the processes that use it. Closing it needs root.",
         )
+
+
+def _inherit_write_through(mapping: Mapping, device: str) -> None:
+    """Each new table announces a write cache, even if that of the loop device below is turned off.
+
+    A failure is harmless: the kernel then drops the flushes one layer further down.
+    """
+    below, above = (
+        Path("/sys/block", Path(each).name, "queue/write_cache")
+        for each in (device, mapping.device)
+    )
+    with contextlib.suppress(OSError):
+        if below.read_text() == _WRITE_THROUGH and above.read_text() != _WRITE_THROUGH:
+            above.write_text(_WRITE_THROUGH)
 
 
 def _number_of(device: str) -> tuple[int, int]:

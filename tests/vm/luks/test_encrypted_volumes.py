@@ -164,9 +164,10 @@ def test_a_key_file_opens_grows_and_closes_a_volume(bed, node):
     assert size_of(node, path) == device["size_bytes"] == 16 * MIB
     node.shell(f"mkfs.ext4 -q {path}; mount {path} /var/tmp/mnt")
     write(node, "/var/tmp/mnt/file")
+    queue = "/sys/dev/block/$(mountpoint -d /var/tmp/mnt)/queue"
+    assert node.shell(f"cat {queue}/write_cache") == "write through\n"
     curve(bed, node, "resize manual 32MiB")
     assert size_of(node, path) == 32 * MIB
-    queue = "/sys/dev/block/$(mountpoint -d /var/tmp/mnt)/queue"
     assert node.shell(f"cd {queue}; cat read_ahead_kb write_cache") == "2048\nwrite through\n"
     with pytest.raises(programs.FailedError, match="Unmount it"):
         curve(bed, node, "detach manual")
