@@ -78,6 +78,29 @@ def test_a_drain_that_finds_no_server_waits_for_the_only_copy(bed):
     assert sorted(pod["spec"]["nodeName"] for pod in bed.pods("drain-guard").values()) == [*"bcd"]
 
 
+def test_a_drain_that_follows_its_taint_at_once_waits_for_the_only_copy(bed):
+    bed.add_node(*"abc")
+    pool = {"name": "single", "replicas": 1, "copysets": 4}
+    bed.install({"acceptLocalDisks": True, "pools": [pool]})
+    bed.wait(lambda: len(bed.pods("drain-guard")) == 3, "the operator knows the pool")
+    bed.wait_until_ready()
+    bed.add_node("d")
+    before = set(bed.servers("a"))
+
+    # Without the operator, the evictions come before its next pass.
+    bed.api.patch("deployments", "curve-operator", {"spec": {"replicas": 0}})
+    bed.wait(lambda: not bed.pods("operator"), "the operator stops")
+    bed.taint("a", "curve.storage/doomed:NoSchedule")
+    with pytest.raises(WaitTimeoutError):
+        bed.drain("a", seconds=10)
+    assert set(bed.servers("a")) == before
+
+    bed.api.patch("deployments", "curve-operator", {"spec": {"replicas": 1}})
+    bed.drain("a", seconds=300)
+    bed.delete_node("a")
+    wait_until_settled(bed, "bcd")
+
+
 def test_a_node_that_is_spared_keeps_its_store(bed):
     bed.add_node(*"abc")
     bed.install()

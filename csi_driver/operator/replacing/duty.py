@@ -133,16 +133,14 @@ class Replacements:
         return self._after_seconds is not None or LEAVING in place.notes or bool(place.heir_of)
 
     def _needs_notice(self, scene: Scene) -> bool:
-        """Whether the budget stays closed, because an eviction follows its cordon faster than the
-        operator can judge it. AKS begins no upgrade while a budget is closed.
+        """Whether the budget stays closed, because an eviction follows its cordon or taint faster
+        than the operator can judge it. AKS begins no upgrade while a budget is closed.
         """
-        if any(place.heir_of for place in scene.places):
+        if any(place.heir_of for place in scene.places) or self._at_stake(scene):
             return True
         managers = {scene.manager_of(place) for place in scene.places} - {""}
         if self._after_seconds is None or not managers:
             return False
-        if 1 in (*self._replica_counts(), len(self._cluster.metaservers)):
-            return True
         # Among several cordoned nodes, only the first eviction shows which one is being drained.
         return managers != {"AKS"} and len(scene.evicting) < 2
 

@@ -55,13 +55,14 @@ class Scene:
         return Fate.LEAVES if is_at_stake else Fate.STAYS
 
     def at_stake(self, has_one_replica: bool, has_one_metaserver: bool) -> list[Place]:
-        """The servers that may have an only copy, on nodes that a drain may lead to delete."""
+        """The servers that may have an only copy on a node's own disk. Any node can be tainted
+        for deletion and drained between two passes, so it does not matter who manages it.
+        """
         return [
             place
             for place in self.places
             if (has_one_metaserver if place.is_metaserver else has_one_replica)
-            if self.manager_of(place)
-            or (place.is_local and self.lives.get(place.node) is Life.DOOMED)
+            if place.is_local and place.node in self.nodes
         ]
 
     def _has_new_disk(self, place: Place) -> bool:

@@ -111,6 +111,14 @@ def test_an_only_copy_leaves_at_any_drain_of_a_managed_node():
     assert scene([own], a=CORDONED).fate_of(own, has_only_copy=True) is Fate.STAYS
 
 
+@pytest.mark.parametrize("node", [SERVING, SURGE, DISRUPTED])
+def test_an_only_copy_on_any_nodes_own_disk_is_at_stake(node):
+    own, portable = place("a"), place("a", "portable", {"curve.storage/disk": "network"})
+    seen = scene([own, portable, place("deleted", "other")], a=node)
+    assert seen.at_stake(has_one_replica=True, has_one_metaserver=False) == [own]
+    assert seen.at_stake(has_one_replica=False, has_one_metaserver=True) == []
+
+
 @pytest.mark.parametrize(
     ("stores", "nodes", "may_crowd", "offered"),
     [
