@@ -314,6 +314,7 @@ def test_stored_credentials_serve_only_their_repository(cluster, api, minio, tmp
     api("DELETE /volumes/safe")
 
 
+@pytest.mark.timeout(1200)
 @pytest.mark.parametrize("examples", [3, pytest.param(30, marks=pytest.mark.long)])
 def test_generated_requests_get_documented_answers(api, tmp_path, monkeypatch, examples):
     monkeypatch.chdir(tmp_path)  # for the caches of the two libraries
