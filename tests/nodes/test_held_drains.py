@@ -101,6 +101,38 @@ def test_a_drain_that_follows_its_taint_at_once_waits_for_the_only_copy(bed):
     wait_until_settled(bed, "bcd")
 
 
+def test_the_only_metaserver_holds_a_drain_for_deletion_but_not_for_a_reboot(bed):
+    bed.add_node(*"abc")
+    bed.install({"metaserver": {"replicas": 1}})
+    bed.wait_until_ready()
+    [(metaserver, pod)] = bed.pods("metaserver").items()
+    node = pod["spec"]["nodeName"]
+
+    def guarded():
+        return [each["spec"].get("nodeName") for each in bed.pods("drain-guard").values()]
+
+    bed.wait(lambda: guarded() == [node], "only the metaserver's node has a guard")
+
+    # Without the operator, the evictions come before its next pass.
+    bed.api.patch("deployments", "curve-operator", {"spec": {"replicas": 0}})
+    bed.wait(lambda: not bed.pods("operator"), "the operator stops")
+    bed.taint(node, "curve.storage/doomed:NoSchedule")
+    with pytest.raises(WaitTimeoutError):
+        bed.drain(node, seconds=10)
+
+    bed.api.patch("deployments", "curve-operator", {"spec": {"replicas": 1}})
+    bed.wait(lambda: "only metaserver" in str(complaints(bed)), "a finding", pause_seconds=3)
+    with pytest.raises(WaitTimeoutError):
+        bed.drain(node, seconds=10)
+    assert bed.pods()[metaserver]["metadata"]["uid"] == pod["metadata"]["uid"]
+
+    bed.taint(node, "curve.storage/doomed-")
+    bed.drain(node, seconds=120)
+    bed.uncordon(node)
+    bed.wait_until_ready()
+    bed.wait(lambda: bed.curve("health", check=False)["findings"] == [], "OK", pause_seconds=5)
+
+
 def test_a_node_that_is_spared_keeps_its_store(bed):
     bed.add_node(*"abc")
     bed.install()
