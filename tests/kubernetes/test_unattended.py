@@ -16,6 +16,7 @@ from harness.kubernetes.workload import (
     pods_of,
     refusal,
     stateful_set,
+    wait_until_replaced,
     wait_until_whole,
 )
 
@@ -64,6 +65,16 @@ def assert_is_whole_without(bed, store_ids):
 
     # On a busy bed, one may miss the short time limit of the list.
     eventually_on_bed(metaservers, holds=lambda found: found == [("voter", True)] * 3, seconds=120)
+
+
+def wait_until_guarded(bed):
+    """A SMALL cluster has only copies, so its budget stays closed even while it is healthy."""
+    bed.wait_for_chart()
+    eventually_on_bed(lambda: curve_command(bed, "health").startswith("OK"), "health", seconds=600)
+    eventually_on_bed(
+        lambda: set(nodes_of(bed, "metaserver")) <= set(nodes_of(bed, "drain-guard")), "a guard"
+    )
+    assert not bed.get("pdb", "curve-servers", "-n", NAMESPACE)["status"]["disruptionsAllowed"]
 
 
 def delete_namespace(bed):
@@ -237,7 +248,7 @@ def test_a_node_that_matches_the_selector_gets_a_store(session_bed):
     bed.up(nodes=2)
     auto = "--set=chunkserver.autoNodeSelector.disks=local"
     bed.install_chart(*SMALL, auto, "--set=chunkserver.dataBytes=512MiB")
-    wait_until_whole(bed)
+    wait_until_guarded(bed)
     assert len(stores(bed)) == 1
     bed.kubectl("label", "nodes", "--all", "disks=local")
     eventually_on_bed(
@@ -252,7 +263,7 @@ def test_a_node_that_matches_the_selector_gets_a_store(session_bed):
     before = {each["store_id"] for each in stores(bed)}
     bed.apply(delete_namespace(bed), NAMESPACE)
     bed.install_chart(*SMALL, auto, "--set=chunkserver.dataBytes=768MiB")
-    wait_until_whole(bed)
+    wait_until_guarded(bed)
     eventually_on_bed(lambda: [each["state"] for each in stores(bed)] == ["up"] * 2, "both stores")
     assert {each["store_id"] for each in stores(bed)} == before
     bed.down()
@@ -267,7 +278,7 @@ def test_a_larger_claim_is_asked_for_and_its_store_restarts(session_bed):
     bed.apply([disks | {"allowVolumeExpansion": True}, *volumes])
     sizes = "--set=chunkserver.storage=4Gi,chunkserver.dataBytes=512MiB"
     bed.install_chart(*SMALL, sizes, "--set=chunkserver.storageClassName=disks")
-    wait_until_whole(bed)
+    wait_until_guarded(bed)
     upgrade = ("upgrade", RELEASE, bed.chart, "-n", NAMESPACE, "--reuse-values")
     bed.helm(*upgrade, "--set=chunkserver.storage=8Gi")
 
@@ -285,8 +296,7 @@ def test_a_larger_claim_is_asked_for_and_its_store_restarts(session_bed):
     assert before
     grown = json.dumps({"status": {"capacity": {"storage": "8Gi"}}})
     bed.kubectl("patch", "pvc", name, "-n", NAMESPACE, "--subresource=status", "-p", grown)
-    wait_until_whole(bed)
-    [restarted] = pods_of(bed, "chunkserver")
-    assert restarted["metadata"]["uid"] != before
+    wait_until_replaced(bed, "chunkserver", {before})
+    wait_until_guarded(bed)
     assert "cannot shrink" in refusal(bed.helm, *upgrade, "--set=chunkserver.storage=6Gi")
     bed.down()
