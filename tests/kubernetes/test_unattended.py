@@ -298,5 +298,7 @@ def test_a_larger_claim_is_asked_for_and_its_store_restarts(session_bed):
     bed.kubectl("patch", "pvc", name, "-n", NAMESPACE, "--subresource=status", "-p", grown)
     wait_until_replaced(bed, "chunkserver", {before})
     wait_until_guarded(bed)
+    [restarted] = pods_of(bed, "chunkserver")
+    assert restarted["metadata"]["uid"] != before
     assert "cannot shrink" in refusal(bed.helm, *upgrade, "--set=chunkserver.storage=6Gi")
     bed.down()
