@@ -194,7 +194,7 @@ def test_unexport_ends_what_would_never_end(cluster, tmp_path: Path) -> None:  #
     options = ("--nbd", nbd, "--metrics", "127.0.0.1:0")
     export = cluster.curve("volume", "export", "stuck", *options)["export"]
     client("qemu-io", "-f", "raw", "-c", "write 0 64k", export["uri"])
-    cluster.kill(*list(cluster.pids("chunkserver"))[:2])
+    cluster.crash(*list(cluster.pids("chunkserver"))[:2])
     metrics = f"http://{export['http_address']}/metrics"
     try:
         writer = subprocess.Popen(

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import os
 import shlex
-import signal
 import struct
 import urllib.request
 from uuid import UUID
@@ -13,6 +12,7 @@ from uuid import UUID
 import pytest
 from harness.clients import nvme_host as nvme
 from harness.clients.nvme_host import BLOCK, HOST_NQN, Host, Queue
+from harness.programs.exits import kill_and_wait
 from harness.wait import TEST_SECONDS, eventually
 
 from curve_py.client import AttachMode
@@ -245,7 +245,7 @@ def test_the_recorded_command_restores_a_killed_export(cluster, export):
     with Host(*where) as host:
         host.write(0, data := os.urandom(BLOCK))
     exports = exports_of(cluster)
-    os.kill(next(e.pid for e in exports.list() if e.volume == "nvme-killed"), signal.SIGKILL)
+    kill_and_wait(next(e.pid for e in exports.list() if e.volume == "nvme-killed"))
     ended = eventually(
         lambda: [e for e in exports.ended() if e.volume == "nvme-killed"], seconds=TEST_SECONDS
     )

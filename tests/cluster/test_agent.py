@@ -478,7 +478,7 @@ def test_a_device_that_waits_for_the_cluster_goes_by_force_and_stays_away(
 ) -> None:
     """The successor of its agent cannot attach: nobody answers, or the fence waits (R12)."""
     device = node.agent.attach(volume_name=volume)
-    cluster.kill(*list(cluster.pids(role))[:count])
+    cluster.crash(*list(cluster.pids(role))[:count])
     try:
         before = node.worker
         os.kill(before, signal.SIGKILL)
@@ -505,7 +505,7 @@ def test_a_device_whose_requests_wait_goes_by_force_only(
 ) -> None:
     """Asked for without, the kernel would wait for them, and for nobody else."""
     device = node.agent.attach(volume_name=volume)
-    cluster.kill(*list(cluster.pids("chunkserver"))[:2])
+    cluster.crash(*list(cluster.pids("chunkserver"))[:2])
     try:
         write = ["dd", "if=/dev/zero", f"of={device.device}", "bs=4k", "count=1", "oflag=direct"]
         writer = subprocess.Popen(write, stderr=subprocess.DEVNULL)
@@ -527,7 +527,7 @@ def test_a_request_that_begins_during_a_detach_blocks_neither_it_nor_force(clust
     write = ["dd", f"of={device.device}", "bs=4k", "count=1", "oflag=direct", "status=none"]
     with open(device.device, "rb"), ThreadPoolExecutor(1) as pool:
         writer = subprocess.Popen(write, stdin=subprocess.PIPE)
-        cluster.kill(*list(cluster.pids("chunkserver"))[:2])
+        cluster.crash(*list(cluster.pids("chunkserver"))[:2])
         try:
             detach = pool.submit(node.agent.detach, volume_name=volume)
             eventually(

@@ -233,7 +233,7 @@ def test_a_backup_outlives_its_server_its_worker_and_the_leader(cluster, client,
     eventually(lambda: transfers.get(task_id).worker not in ("", dead))
     leader = next(m.grpc_address for m in client.status().metaservers if m.state == "leader")
     described = ClusterDirectory(cluster.directory).load().metaservers
-    cluster.kill(next(each.name for each in described if each.grpc_address == leader))
+    cluster.crash(next(each.name for each in described if each.grpc_address == leader))
     try:
         before = saved_bytes(url, name)
         eventually(lambda: saved_bytes(url, name) > before + 2 * MIB)

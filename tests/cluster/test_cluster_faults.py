@@ -90,7 +90,7 @@ def test_a_killed_chunkserver_is_not_missed_and_comes_back(cluster) -> None:  # 
             writer = Writer(volume)
             for number in (1, 2, 3):
                 writer.more(100)
-                cluster.kill(f"chunkserver-{number}")
+                cluster.crash(f"chunkserver-{number}")
                 writer.more(100)
                 assert cluster.up()["started"] == [f"chunkserver-{number}"]
             writer.more(100)
@@ -100,7 +100,7 @@ def test_a_killed_chunkserver_is_not_missed_and_comes_back(cluster) -> None:  # 
 def test_up_waits_for_the_process_that_it_started(cluster) -> None:  # type: ignore[no-untyped-def]
     with cluster.connect() as connected:
         for _ in range(3):
-            cluster.kill("chunkserver-1")
+            cluster.crash("chunkserver-1")
             cluster.up()
             listed = connected.client.call("ListChunkservers", pb.ListChunkserversRequest())
             assert {c.pid for c in listed.chunkservers} == set(cluster.pids("chunkserver").values())
@@ -113,7 +113,7 @@ def test_nothing_acknowledged_is_lost_when_all_are_killed_at_once(cluster) -> No
             for _ in range(2):
                 writer = Writer(volume)
                 writer.more(200)
-                cluster.kill(*SERVICES)
+                cluster.crash(*SERVICES)
                 assert sorted(cluster.up()["started"]) == sorted(SERVICES)
                 writer.more(50)
                 writer.stop_and_check()
@@ -125,9 +125,9 @@ def test_io_goes_on_without_any_metaserver(cluster) -> None:  # type: ignore[no-
         with connected.volumes().open("alone") as volume:
             writer = Writer(volume)
             writer.more(50)
-            cluster.kill("metaserver-1", "metaserver-2", "metaserver-3")
+            cluster.crash("metaserver-1", "metaserver-2", "metaserver-3")
             writer.more(300)
-            cluster.kill("chunkserver-1")
+            cluster.crash("chunkserver-1")
             writer.more(100)
             cluster.up()
             writer.more(50)
@@ -149,7 +149,7 @@ def test_the_second_exclusive_open_fences_the_first_for_good(cluster) -> None:  
                     with pytest.raises(FencedError):
                         first.write(0, b"x" * 4096)
                     assert second.read(0, 4096) == b"1" * 4096
-                    cluster.kill(*SERVICES)
+                    cluster.crash(*SERVICES)
                     cluster.up()
                 second.write(0, b"2" * 4096)
                 assert second.read(0, 4096) == b"2" * 4096

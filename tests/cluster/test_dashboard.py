@@ -295,7 +295,7 @@ def test_the_open_page_follows_failures_and_recovery(page, cluster, client):
         volume.write(0, b"s" * 32 * MIB)
     lost = cluster.chunkserver(client, "chunkserver-4")
 
-    cluster.kill("metaserver-1")
+    cluster.crash("metaserver-1")
     expect(page.get_by_role("alert")).to_contain_text("does not answer")
     expect(page.get_by_role("banner")).to_contain_text("Health unknown")
     # Recovery is to begin only with the removal below, and to be slow enough to be seen.
@@ -304,7 +304,7 @@ def test_the_open_page_follows_failures_and_recovery(page, cluster, client):
     expect(page.get_by_role("alert")).to_have_count(0)
     expect(figure(page, "Health", "Disks up")).to_have_text("4 of 4")
 
-    cluster.kill("chunkserver-4")
+    cluster.crash("chunkserver-4")
     expect(figure(page, "Health", "Disks up")).to_have_text("3 of 4")
     [down] = [each for each in client.health().findings if each.code == "chunkserver_down"]
     expect(card(page, "Health")).to_contain_text(down.remedy.replace("`", ""))

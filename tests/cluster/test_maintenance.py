@@ -80,7 +80,7 @@ def test_io_goes_on_and_nothing_is_rebuilt_during_a_maintenance(cluster, client,
         assert "safe to stop" in curve("chunkserver maintenance on chunkserver-1 --for 30m")
         assert seen().leader_count == 0
         assert "I/O" in curve("chunkserver maintenance on chunkserver-2", fails=True)
-        cluster.kill("chunkserver-1")
+        cluster.crash("chunkserver-1")
         eventually(lambda: seen().heartbeat_age_ms > 1000 * (GONE_AFTER_SECONDS + 5))
         assert "down, maintenance" in curve("chunkserver list")
         await_writes()
@@ -98,7 +98,7 @@ def test_a_chunkserver_is_not_called_safe_to_stop_after_another_has_failed(clust
     eventually(lambda: not cluster.chunkserver(client, "chunkserver-4").assigned_count)
     eventually(lambda: is_settled(client))
     curve("chunkserver maintenance on chunkserver-1")
-    cluster.kill("chunkserver-2")
+    cluster.crash("chunkserver-2")
     eventually(lambda: cluster.chunkserver(client, "chunkserver-2").state != "up")
     assert "would stop the I/O" in curve("chunkserver maintenance on chunkserver-1", fails=True)
     cluster.up()
@@ -124,13 +124,13 @@ def test_a_store_that_was_down_drops_a_deleted_pool_and_no_other(cluster, client
 
     described = ClusterDirectory(cluster.directory).load().chunkservers
     name = next(each.name for each in described if each.data_address == seen().data_address)
-    cluster.kill(name)
+    cluster.crash(name)
     curve("volume delete large")
     assert curve("pool delete doomed") == "Pool 'doomed' is deleted.\n"
     cluster.up()
     eventually(lambda: is_settled(client) and seen().used_bytes < 64 * MIB)
     eventually(lambda: not client.status().deletions_pending)
-    cluster.kill(name)
+    cluster.crash(name)
     cluster.up()
     client.create_pool("doomed", copyset_count=2)
     fill(client, "large", "doomed")
@@ -147,7 +147,7 @@ def test_replicas_leave_a_disk_whose_class_changes(cluster, client, curve):
             file = ClusterDirectory(cluster.directory).config_file(name)
             others = file.read_text().partition("disk_class")[0]
             file.write_text(f'{others}disk_class = "{disk_class}"\n')
-        cluster.kill(*names)
+        cluster.crash(*names)
         cluster.up()
 
     detected = detect_disk_class(cluster.directory)

@@ -197,7 +197,7 @@ def test_a_cluster_of_curve_up_changes_and_is_restored_with_its_present_list(tmp
     try:
         cluster.up("--chunkservers", "1")
         cluster.curve("volume", "create", "kept", "16MiB")
-        cluster.kill("metaserver-3")
+        cluster.crash("metaserver-3")
         cluster.curve("metaserver", "replace", "metaserver-3")
         cluster.curve("metadata", "backup", "--to", f"file://{tmp_path}/backups")
         leader = next(name for name, member in listed().items() if member["is_leader"])

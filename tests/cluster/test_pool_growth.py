@@ -37,7 +37,7 @@ def test_old_volumes_stay_and_new_ones_spread(running):
         volumes.create("old", GIB)
         volumes.create("earlier", 32 * 16 * MIB, stripe_count=32)
         with volumes.open("old") as former, volumes.open("old") as old:
-            running.kill("chunkserver-1")  # For some seconds it is still chosen for copysets.
+            running.crash("chunkserver-1")  # For some seconds it is still chosen for copysets.
             assert cluster.grow_pool(copyset_count=16).state == "ready"
             old.resize(16 * GIB * REGIONS)
             fill(old)

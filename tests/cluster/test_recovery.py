@@ -183,7 +183,7 @@ def test_a_killed_chunkserver_is_replaced_without_an_operator(four: Four) -> Non
         )
         victim = four.chunkserver(cluster, "chunkserver-2")
         load.hurry()
-        four.kill("chunkserver-2")
+        four.crash("chunkserver-2")
         eventually(lambda: is_whole(cluster, victim.store_id), "replaced", explain=cluster.tasks)
         tasks = cluster.tasks()
         assert any(task.reason == "replace" for task in tasks.ended)
@@ -230,7 +230,7 @@ def test_a_chunkserver_that_is_added_is_filled_and_one_that_is_gone_is_removed(f
         gone = four.chunkserver(cluster, "chunkserver-3")
         refused = four.run("chunkserver", "remove", "chunkserver-3")
         assert "still holds replicas" in refused.stderr
-        four.kill("chunkserver-3")
+        four.crash("chunkserver-3")
         eventually(lambda: is_whole(cluster, gone.store_id), "replaced", explain=cluster.tasks)
         removed = four.curve("chunkserver", "remove", "chunkserver-3")
         assert removed["chunkserver"]["life"] == "removed"
@@ -274,7 +274,7 @@ def test_what_has_lost_its_majority_for_good_goes_on_with_what_is_left(
             lost = ["chunkserver-1", "chunkserver-2"]
             refused = four.run("chunkserver", "remove", lost[0], "--lost")
             assert "is up" in refused.stderr
-            four.kill(*lost)
+            four.crash(*lost)
             stores = {four.chunkserver(cluster, name).store_id for name in lost}
             # The few chunks of the pattern may all keep their majority.
             stuck = [c * CHUNK_BYTES for c in chunks_on(cluster, "bereft", stores)]

@@ -371,10 +371,10 @@ async def test_ten_thousand_volumes_are_each_listed_once(cluster, api):
 def test_a_survivor_answers_and_serves_nothing_stale(cluster, apis):
     survivor, second, leader = apis
     try:
-        cluster.kill(leader.name)
+        cluster.crash(leader.name)
         survivor("POST /volumes", {"name": "later", "size": MIB})
         assert second("GET /volumes?search=later")["total"] == 1
-        cluster.kill(second.name)
+        cluster.crash(second.name)
         assert cluster.curve("dashboard")["addresses"] == [survivor.root]
         assert survivor("GET /health")["health"] == "ERROR"
         assert survivor.refusal("GET /volumes").startswith("503 unavailable")

@@ -120,7 +120,7 @@ def test_a_retried_rotation_does_not_conflict_with_itself(servers):
     servers.up("--data-tls", "--metaservers", "1")
     with servers.connect() as cluster:
         cluster.security().configure()  # the first change needs all servers
-        servers.kill("chunkserver-1")  # so the rotation cannot finish
+        servers.crash("chunkserver-1")  # so the rotation cannot finish
         request = ChangeSecurityRequest(new_authority=True)
         first = cluster.client.call("ChangeSecurity", request)
         assert cluster.client.call("ChangeSecurity", request).trusted == first.trusted
@@ -159,7 +159,7 @@ def test_one_command_makes_a_busy_cluster_strict(servers):
                 changed = servers.curve("security", "data-tls", setting, *laptop)
                 assert changed["data_tls"] == (setting == "on")
                 goes_on()
-            servers.kill(*servers.pids())
+            servers.crash(*servers.pids())
             servers.up()
         with servers.connect() as client:
             assert client.health().notices == ()
@@ -181,7 +181,7 @@ def test_a_change_waits_for_clients_and_servers_and_outlives_its_leader(servers)
                     security.wait(patience_seconds=1)
                 assert "security_change_waiting" in [f.code for f in admin.health().findings]
                 leader = admin.status().leader_address
-                servers.kill(f"metaserver-{1 + addresses(servers).index(leader)}")
+                servers.crash(f"metaserver-{1 + addresses(servers).index(leader)}")
         eventually(lambda: leader in str(security.status().waits_for), "no wait for the server")
         assert not security.status().strict
         servers.up()

@@ -152,7 +152,7 @@ def test_snapshots_go_on_when_the_leader_of_the_metaservers_dies(cluster):
                 taking = pool.submit(take_many)
                 try:
                     eventually(lambda: taken or taking.done(), "begun")
-                    cluster.kill(victim)
+                    cluster.crash(victim)
                     killed_at = len(taken)
                     eventually(lambda: len(taken) > killed_at + 1 or taking.done(), "resumed")
                 finally:
@@ -244,13 +244,13 @@ def test_a_forced_reconfiguration_repeats_what_it_can_and_marks_the_rest(four):
 
         time.sleep(2)  # for heartbeats that are newer than the last write
         eventually(is_even, "even")
-        four.kill(survivor)
+        four.crash(survivor)
         snapshots.create("db@lost")
         volumes.clone("db@kept", "clone")
         snapshots.rollback("db@kept")
         snapshots.delete("db@deleted")
         eventually(lambda: not client.status().deletions_pending, "deleted")
-        four.kill(*lost)
+        four.crash(*lost)
         program = Path(sys.executable).parent / "curve-chunkserver"
         config = ClusterDirectory(four.directory).config_file(survivor)
         restarted = subprocess.Popen([program, "--config", config], stderr=subprocess.DEVNULL)

@@ -133,7 +133,7 @@ def test_a_replaced_chunkserver_shares_as_the_others_do():
 
         running.up("--chunkservers", "4")
         lost = running.chunkserver(client, "chunkserver-1").store_id
-        running.kill("chunkserver-1")
+        running.crash("chunkserver-1")
         eventually(
             lambda: running.chunkserver(client, "chunkserver-1").state != "up", "it stays up"
         )

@@ -219,7 +219,7 @@ def test_health_and_space_follow_a_dead_chunkserver(cluster, curve):
     with cluster.root.volumes().open("used") as volume:
         volume.write(0, b"u" * 2 * MIB)
     eventually(lambda: re.search("used +2 MiB", curve("volume show used")))
-    cluster.kill("chunkserver-3")
+    cluster.crash("chunkserver-3")
     eventually(lambda: cluster.root.volumes().conditions([volume_id])[0].health == "at risk")
     assert re.search("used .* ~2 MiB +at risk", curve("volume list"))
     cluster.client("watcher", "viewer")

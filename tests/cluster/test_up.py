@@ -36,16 +36,9 @@ def own() -> Iterator[RunningCluster]:
         shutil.rmtree(running.directory, ignore_errors=True)
 
 
-def kill(cluster: RunningCluster, name: str) -> None:
-    """Returns when it has ended."""
-    pid = cluster.pids()[name]
-    cluster.kill(name)
-    eventually(lambda: pid not in processes_of(cluster.directory))
-
-
 def test_up_names_a_metaserver_that_cannot_start(own: RunningCluster, tmp_path: Path) -> None:
     data = own.directory / "data" / "metaserver-3"
-    kill(own, "metaserver-3")
+    own.crash("metaserver-3")
     data.rename(tmp_path / "elsewhere")
     failed = own.run("up", json=False)
     assert failed.returncode == 1
@@ -66,8 +59,7 @@ def test_a_cluster_that_is_stopped_is_said_to_be(own: RunningCluster) -> None:
     assert status.stdout.count("down") == 6
     own.curve("up")
     eventually(lambda: own.run("health", json=False).stdout.startswith("OK\nNOTE  not_strict"))
-    for name in ("metaserver-1", "metaserver-2"):
-        kill(own, name)
+    own.crash("metaserver-1", "metaserver-2")
     assert "Only 1 of 3 metaservers" in own.run("volume", "list").stderr
     assert own.curve("up")["started"] == ["metaserver-1", "metaserver-2"]
 
@@ -81,7 +73,7 @@ def test_in_the_foreground_a_killed_chunkserver_is_told(own: RunningCluster) -> 
     assert staying.stderr is not None
     try:
         assert staying.stderr.readline() == "Interrupt to stop the cluster.\n"
-        own.kill("chunkserver-1")
+        own.crash("chunkserver-1")
         assert "chunkserver-1 has ended: it was killed (SIGKILL)." in staying.stderr.readline()
         assert own.curve("up")["started"] == ["chunkserver-1"]
         assert staying.poll() is None
@@ -93,7 +85,7 @@ def test_in_the_foreground_a_killed_chunkserver_is_told(own: RunningCluster) -> 
 
 
 def test_a_chunkserver_whose_disk_is_lost_is_replaced(own: RunningCluster) -> None:
-    kill(own, "chunkserver-2")
+    own.crash("chunkserver-2")
     shutil.rmtree(own.directory / "data" / "chunkserver-2")
     failed = own.run("up", json=False)
     assert failed.returncode == 1
@@ -131,7 +123,7 @@ def test_removing_a_store_leaves_the_new_one_at_its_address(own: RunningCluster)
     eventually(is_whole)  # after the loss of the test before: a second one would be a majority
     before = stores()
     old = next(store_id for store_id, name in before.items() if name == "chunkserver-1")
-    kill(own, "chunkserver-1")
+    own.crash("chunkserver-1")
     shutil.rmtree(own.directory / "data" / "chunkserver-1")
     config = ClusterDirectory(own.directory).config_file("chunkserver-1")
     with subprocess.Popen(["curve-chunkserver", "--config", config, "--format"]) as new:

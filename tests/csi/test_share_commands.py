@@ -147,7 +147,7 @@ def test_the_life_of_a_share(running):
     created = running.say(f"share create second 300MiB --address {floating}")
     with running.mount(created) as client:
         assert client.names() == []
-    running.kill("share-server")
+    running.crash("share-server")
     running.say("down --delete")
     assert not running.directory.exists()
     assert not running.mounts()

@@ -13,6 +13,7 @@ import pytest
 from harness.clients import nfs_client as nfs
 from harness.nodes.csi import MIB
 from harness.nodes.shares import OUTSIDER, SERVERS, share_cluster
+from harness.programs.exits import has_exited
 from harness.wait import eventually
 
 from csi_driver.share_server.helper.volume import RESERVE_BYTES
@@ -301,7 +302,7 @@ def test_a_standby_clears_what_a_killed_server_left(shares, server, share):
         server.server.send_signal(signal.SIGSTOP)
         shares.call("DeleteVolume", volume_id=gone.volume_id, force=True)
         server.stop_server(signal.SIGKILL)
-        eventually(lambda: not any(map(is_alive, children)))
+        eventually(lambda: all(map(has_exited, children)))
         shares.served(share, after=share.generation)
         assert client.read(file, 0, 6) == b"synced"
     eventually(lambda: not server.home(gone).exists())
@@ -314,13 +315,5 @@ def test_a_standby_clears_what_a_killed_server_left(shares, server, share):
     os.kill(standby, signal.SIGSTOP)
     os.kill(helper, signal.SIGKILL)
     server.stop_server(signal.SIGKILL, "standby")
-    eventually(lambda: not is_alive(ganesha))
+    eventually(lambda: has_exited(ganesha))
     server.start_server()
-
-
-def is_alive(pid):
-    try:
-        with open(f"/proc/{pid}/stat") as status:
-            return status.read().rpartition(")")[2].split()[0] != "Z"
-    except (FileNotFoundError, ProcessLookupError):
-        return False

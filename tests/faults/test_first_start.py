@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import importlib
-import os
-import signal
 import time
 from pathlib import Path
 from typing import Any
@@ -13,6 +11,7 @@ from typing import Any
 import pytest
 from harness.cluster import RunningCluster
 from harness.faults import checked_load, more, refused_start
+from harness.programs.exits import kill_and_wait
 from harness.wait import eventually
 
 # After the first write to any log: while it is zeroed, while the rest is written, behind it.
@@ -44,14 +43,7 @@ def kill_during_first_start(servers: RunningCluster, delay_ms: int) -> None:
     local.start_missing(local.directory.load())
     eventually(lambda: written() != before or someone_ended(), "a log is made")
     time.sleep(delay_ms / 1000)
-    for name in servers.names:
-        pid = local.processes.pid(name)
-        if pid is not None:
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
-    eventually(
-        lambda: all(local.processes.pid(name) is None for name in servers.names), "all are dead"
-    )
+    kill_and_wait(*filter(None, map(local.processes.pid, servers.names)))
 
 
 @pytest.mark.long

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import os
-import signal
-
 import pytest
 from harness.cluster import RunningCluster
 from harness.faults import Nbd, checked_load, connect, more
-from harness.wait import eventually
+from harness.programs.exits import kill_and_wait
 
 from curve_py.client import Cluster
 
@@ -63,9 +60,7 @@ def test_an_exporter_that_is_killed(healthy: RunningCluster) -> None:
         client = Nbd(address, "exporter")
         for number in range(64):
             client.write(number * 4096, bytes([number]) * 4096)
-        os.kill(pid, signal.SIGKILL)
-        # Not a child of this process: gone, or a zombie that nobody has collected.
-        eventually(lambda: not os.path.exists(f"/proc/{pid}/exe"), "the exporter ends")
+        kill_and_wait(pid)
         healthy.curve("volume", "export", "exporter", "--nbd", address)
         client = Nbd(address, "exporter")
         for number in range(64):

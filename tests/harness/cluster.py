@@ -30,6 +30,7 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.sizes import parse_size
 from harness import wait
 from harness.programs.command_line import run_curve
+from harness.programs.exits import kill_and_wait
 from harness.wait import eventually
 
 # A new store writes its whole WAL, which by default has at least 256 MiB.
@@ -192,17 +193,9 @@ class RunningCluster:
 
     # --- Faults -----------------------------------------------------------------------------------
 
-    def kill(self, *names: str) -> None:
-        """SIGKILL to all of them, as near to at once as can be."""
-        pids = self.pids()
-        for name in names:
-            os.kill(pids[name], signal.SIGKILL)
-
     def crash(self, *names: str) -> None:
-        """Kills servers that must be running, and waits until they have exited."""
-        for pid in [self.pid(name) for name in names]:
-            os.kill(pid, signal.SIGKILL)
-        eventually(lambda: not any(map(self.runs, names)), f"the exit of {', '.join(names)}")
+        """Kills servers that must be running, all at once, and waits until they have exited."""
+        kill_and_wait(*map(self.pid, names))
 
     def signal(self, name: str, number: int) -> None:
         os.kill(self.pid(name), number)

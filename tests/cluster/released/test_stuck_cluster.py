@@ -14,7 +14,7 @@ def test_stuck_stores_recover_without_the_feature_and_shrink_with_it(tmp_path):
         stuck.check_content()
         stuck.write_more_than_a_wal()
         stuck.check_verbs_without_pruning()
-        stuck.kill(*stuck.names)
+        stuck.crash(*stuck.names)
         store = stuck.curve("store", "inspect", str(stuck.directory / "data/chunkserver-1"))
         tombstones = sum(f["deleted"] for each in store["copysets"] for f in each["fences"])
         assert 28 * tombstones > 1 << 20  # the release has no space for them
