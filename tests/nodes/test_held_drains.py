@@ -19,10 +19,23 @@ def complaints(bed):
     return [each["message"] for each in findings if each["code"] == "node_replacement_waits"]
 
 
-def wait_until_settled(bed, nodes):
-    bed.wait(lambda: len(bed.servers()) == 6, "no heir is left")
+def stop_operator(bed):
+    bed.api.patch("deployments", "curve-operator", {"spec": {"replicas": 0}})
+    bed.wait(lambda: not bed.pods("operator"), "the operator stops")
+
+
+def start_operator(bed):
+    bed.api.patch("deployments", "curve-operator", {"spec": {"replicas": 1}})
+
+
+def wait_until_healthy(bed):
     bed.wait_until_ready()
     bed.wait(lambda: bed.curve("health", check=False)["findings"] == [], "OK", pause_seconds=5)
+
+
+def wait_until_settled(bed, nodes):
+    bed.wait(lambda: len(bed.servers()) == 6, "no heir is left")
+    wait_until_healthy(bed)
     assert stores(bed) == [(node, "in_service") for node in nodes]
 
 
@@ -61,8 +74,7 @@ def test_a_drain_that_finds_no_server_waits_for_the_only_copy(bed):
     bed.wait_until_ready()
 
     # Without the operator, the servers stay away for as long as the test needs.
-    bed.api.patch("deployments", "curve-operator", {"spec": {"replicas": 0}})
-    bed.wait(lambda: not bed.pods("operator"), "the operator stops")
+    stop_operator(bed)
     bed.cordon("a")
     for server in bed.servers("a"):
         bed.api.delete("pods", server)
@@ -71,7 +83,7 @@ def test_a_drain_that_finds_no_server_waits_for_the_only_copy(bed):
         bed.drain("a", seconds=10)
 
     bed.add_node("d", labels=MANAGED)
-    bed.api.patch("deployments", "curve-operator", {"spec": {"replicas": 1}})
+    start_operator(bed)
     bed.drain("a", seconds=300)
     bed.delete_node("a")
     wait_until_settled(bed, "bcd")
@@ -88,14 +100,13 @@ def test_a_drain_that_follows_its_taint_at_once_waits_for_the_only_copy(bed):
     before = set(bed.servers("a"))
 
     # Without the operator, the evictions come before its next pass.
-    bed.api.patch("deployments", "curve-operator", {"spec": {"replicas": 0}})
-    bed.wait(lambda: not bed.pods("operator"), "the operator stops")
+    stop_operator(bed)
     bed.taint("a", "curve.storage/doomed:NoSchedule")
     with pytest.raises(WaitTimeoutError):
         bed.drain("a", seconds=10)
     assert set(bed.servers("a")) == before
 
-    bed.api.patch("deployments", "curve-operator", {"spec": {"replicas": 1}})
+    start_operator(bed)
     bed.drain("a", seconds=300)
     bed.delete_node("a")
     wait_until_settled(bed, "bcd")
@@ -114,13 +125,12 @@ def test_the_only_metaserver_holds_a_drain_for_deletion_but_not_for_a_reboot(bed
     bed.wait(lambda: guarded() == [node], "only the metaserver's node has a guard")
 
     # Without the operator, the evictions come before its next pass.
-    bed.api.patch("deployments", "curve-operator", {"spec": {"replicas": 0}})
-    bed.wait(lambda: not bed.pods("operator"), "the operator stops")
+    stop_operator(bed)
     bed.taint(node, "curve.storage/doomed:NoSchedule")
     with pytest.raises(WaitTimeoutError):
         bed.drain(node, seconds=10)
 
-    bed.api.patch("deployments", "curve-operator", {"spec": {"replicas": 1}})
+    start_operator(bed)
     bed.wait(lambda: "only metaserver" in str(complaints(bed)), "a finding", pause_seconds=3)
     with pytest.raises(WaitTimeoutError):
         bed.drain(node, seconds=10)
@@ -129,8 +139,7 @@ def test_the_only_metaserver_holds_a_drain_for_deletion_but_not_for_a_reboot(bed
     bed.taint(node, "curve.storage/doomed-")
     bed.drain(node, seconds=120)
     bed.uncordon(node)
-    bed.wait_until_ready()
-    bed.wait(lambda: bed.curve("health", check=False)["findings"] == [], "OK", pause_seconds=5)
+    wait_until_healthy(bed)
 
 
 def test_a_node_that_is_spared_keeps_its_store(bed):
