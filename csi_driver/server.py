@@ -26,6 +26,7 @@ from curve_py.host_errors import explain, host_error
 from curve_py.service.connection_options import SERVER_OPTIONS
 from curve_py.service.rpc_metrics import RpcMetrics
 from curve_py.service.server import listen_unix
+from curve_py.service.structured_log import is_undelivered_reply
 
 _log = logging.getLogger(__name__)
 _END_SECONDS = 5.0
@@ -148,6 +149,8 @@ def _failure_of(method: str, error: Exception) -> CsiError:
         return of_curve_error(found)
     if isinstance(error, NotImplementedError):
         return CsiError(grpc.StatusCode.UNIMPLEMENTED, "This driver does not do that.")
+    if is_undelivered_reply(error):
+        return CsiError(grpc.StatusCode.CANCELLED, "The caller has gone.")
     _log.error("a handler failed", exc_info=error, extra={"method": method})
     return CsiError(grpc.StatusCode.INTERNAL, "The driver failed; its log says more.")
 

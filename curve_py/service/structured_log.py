@@ -50,6 +50,16 @@ class NonBlockingHandler(logging.StreamHandler[TextIO]):
             super().emit(record)
 
 
+def is_undelivered_reply(error: BaseException | None) -> bool:
+    """Whether gRPC could not send a reply because the call had ended. It says so only in text."""
+    return str(error).startswith('Failed "execute_batch"')
+
+
+def _is_worth_logging(record: logging.LogRecord) -> bool:
+    """gRPC logs a traceback if a reply fails before it has noticed that the caller has gone."""
+    return not (record.exc_info and is_undelivered_reply(record.exc_info[1]))
+
+
 def set_up_logging(service: str, level: str) -> None:
     """Everything that this process logs goes to standard error as JSON."""
     handler = NonBlockingHandler(sys.stderr)
@@ -60,3 +70,4 @@ def set_up_logging(service: str, level: str) -> None:
     # What these say at their start, and per request, our own lines and metrics say.
     for noisy in ("uvicorn", "asyncio", "grpc"):
         logging.getLogger(noisy).setLevel(logging.WARNING)
+    logging.getLogger("grpc._cython.cygrpc").addFilter(_is_worth_logging)

@@ -11,6 +11,7 @@ from typing import Any
 import grpc
 import grpc.aio
 import pytest
+from harness.clients.vanishing_caller import error_of_undelivered_reply
 from prometheus_client import CollectorRegistry
 
 from csi_driver.failures import CsiError
@@ -137,3 +138,11 @@ async def test_secrets_stay_out_of_logs(
     records = [record for record in caplog.records if record.name == "csi_driver.server"]
     assert len(records) == 2
     assert not [record for record in records if "hush" in str(vars(record))]
+
+
+async def test_a_reply_that_finds_no_caller_is_no_failure_of_the_driver(slow, tmp_path, caplog):
+    """The handlers of streams write their replies themselves, and so meet this error."""
+    servicer, stub = slow
+    servicer.error = await error_of_undelivered_reply(tmp_path)
+    assert await outcome(stub.CreateVolume(csi.CreateVolumeRequest())) is grpc.StatusCode.CANCELLED
+    assert "a handler failed" not in caplog.text
