@@ -3,6 +3,8 @@
 import itertools
 import random
 import shutil
+import threading
+from functools import partial
 
 from curve_py.backup import chains, writer
 from curve_py.backup.catalog import BackupCatalog
@@ -105,16 +107,25 @@ class History:
         return sorted(self.repository.objects.keys(""))
 
     def hooked(self, step, action):
-        """Another user of the repository, which runs `action` before its request number `step`."""
+        """Another user of the repository, which runs `action` before its request number `step`.
+
+        Meanwhile the user's other threads make no request, so the action sees only its own changes.
+        """
         repository, counter = Repository(self.url), itertools.count()
-        objects = repository.objects
+        objects, turn = repository.objects, threading.Lock()
+
+        def in_turn(request, *arguments, **options):
+            with turn:
+                return request(*arguments, **options)
 
         class Hooked:
             def __getattr__(self, name):
-                if next(counter) == step:
-                    repository.has_acted = True
-                    action()
-                return getattr(objects, name)
+                with turn:
+                    if next(counter) == step:
+                        repository.has_acted = True
+                        action()
+                found = getattr(objects, name)
+                return partial(in_turn, found) if callable(found) else found
 
         repository.objects, repository.has_acted = Hooked(), False
         return repository
