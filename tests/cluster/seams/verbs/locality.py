@@ -35,7 +35,7 @@ def reads_near(handle):
     """Whether a follower serves one of a few reads."""
     before = handle.stats()["near_reads"]
     for offset in range(0, min(handle.size, MIB), BLOCK):
-        handle.read(offset, 4096)
+        handle.read(offset, min(4096, handle.size - offset))
     return handle.stats()["near_reads"] > before
 
 
