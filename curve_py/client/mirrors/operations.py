@@ -64,7 +64,9 @@ def _wait(
         now = clock.monotonic()
         if not found.problem or found.done_bytes != done_bytes:
             moved_at, done_bytes = now, found.done_bytes
-        if found.state in ("split", "stopped") or now > moved_at + PATIENCE_SECONDS:
+        # An ending mirror counts as stopped after any error of its worker, which tries again.
+        has_stopped = found.state in ("split", "stopped") and found.role != "ending"
+        if has_stopped or now > moved_at + PATIENCE_SECONDS:
             raise _error_of(found)
         yield Pause(min(_POLL_SECONDS_MIN + (now - began) / 50, _POLL_SECONDS_MAX))
     return mirror_info(found)

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import signal
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -188,3 +189,19 @@ def test_a_limited_key_has_only_its_own_mirrors_and_they_stop_with_it(sites, min
     assert "curve backup adopt own" in a.findings()["mirror_stopped"].remedy
     a.client.backups().adopt("own")
     a.mirrors.sync("own")
+
+
+def test_disable_outlasts_a_passing_error_of_the_worker(sites, url, tmp_path):
+    a, b = sites
+    set_up(a, b, url, {"v": "1MiB"})
+    b.mirrors.disable("m")
+    repository = tmp_path / "repository"
+    away = repository.rename(tmp_path / "away")
+    begin_round(a)
+    a.mirror_once("m", lambda mirror: "finds no backups" in mirror.problem)
+    with ThreadPoolExecutor(1) as thread:
+        disabled = thread.submit(a.mirrors.disable, "m")
+        a.mirror_once("m", lambda mirror: (mirror.role, mirror.state) == ("ending", "stopped"))
+        away.rename(repository)
+        disabled.result()
+    assert not list(repository.glob("mirrors/m/*/*"))
