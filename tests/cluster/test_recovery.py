@@ -278,9 +278,9 @@ def test_what_has_lost_its_majority_for_good_goes_on_with_what_is_left(
             stores = {four.chunkserver(cluster, name).store_id for name in lost}
             # The few chunks of the pattern may all keep their majority.
             stuck = [c * CHUNK_BYTES for c in chunks_on(cluster, "bereft", stores)]
-            later = dict.fromkeys(stuck, b"wait" * (PIECE_BYTES // 4)) | dict(pieces(4))
+            waiting = b"wait" * (PIECE_BYTES // 4)
             writer = ThreadPoolExecutor(1)
-            writes = writer.submit(lambda: [volume.write(*each) for each in later.items()])
+            write = writer.submit(volume.write, stuck[0], waiting)
             for name in lost:
                 eventually(
                     lambda name=name: four.chunkserver(cluster, name).state != "up",
@@ -289,7 +289,7 @@ def test_what_has_lost_its_majority_for_good_goes_on_with_what_is_left(
                 )
             refused = four.run("chunkserver", "remove", lost[0], "--lost")
             assert "--accept-loss" in refused.stderr
-            assert not writes.done()
+            assert not write.done()
             for name in lost:
                 removed = four.curve("chunkserver", "remove", name, "--lost", "--accept-loss")
                 assert {"bereft", "mounted"} <= set(removed["volumes"])
@@ -305,7 +305,7 @@ def test_what_has_lost_its_majority_for_good_goes_on_with_what_is_left(
             assert (recovered["recovered"], recovered["copysets"]) == (len(copysets), [])
             # A file system must not go on over what may have been lost under it.
             with pytest.raises(FencedError):
-                writes.result(BOUND_SECONDS)
+                write.result(BOUND_SECONDS)
             writer.shutdown()
             with pytest.raises(FencedError):
                 mounted.write(0, b"late" * 1024)
@@ -328,8 +328,13 @@ def test_what_has_lost_its_majority_for_good_goes_on_with_what_is_left(
             assert len(four.up("--chunkservers", "4")["started"]) == 2
             eventually(lambda: is_even(cluster), "whole again", explain=cluster.tasks)
         with cluster.volumes().open("bereft", AttachMode.EXCLUSIVE) as volume:
-            for offset, data in pieces(3):
-                assert volume.read(offset, PIECE_BYTES) in (data, b"wait" * (PIECE_BYTES // 4))
+            # A survivor that led has the waiting write in its log, ahead of the fence.
+            earlier = dict(pieces(3))
+            overwritten = earlier.pop(stuck[0], bytes(PIECE_BYTES))
+            assert volume.read(stuck[0], PIECE_BYTES) in (overwritten, waiting)
+            for offset, data in earlier.items():
+                assert volume.read(offset, PIECE_BYTES) == data, f"at {offset}"
+            later = dict.fromkeys(stuck, b"next" * (PIECE_BYTES // 4)) | dict(pieces(4))
             for offset, data in later.items():
                 volume.write(offset, data)
                 assert volume.read(offset, PIECE_BYTES) == data, f"at {offset}"
