@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 import shlex
 import shutil
 import socket
@@ -85,7 +86,10 @@ def button(within, name):
 
 
 def follow(page, name):
+    """Waits for the link's view, because the old one stays for a moment after the click."""
     page.get_by_role("link", name=name, exact=True).first.click()
+    heading = re.compile(f"(^|/ ){re.escape(name)}$")
+    expect(page.get_by_role("heading", level=1)).to_have_text(heading)
 
 
 def submit(page, *values):
