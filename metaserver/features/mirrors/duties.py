@@ -17,8 +17,8 @@ from metaserver.features.mirrors.commands.rounds import ReleaseRounds
 from metaserver.features.mirrors.commands.settling import SettleMirror, is_settled
 from metaserver.features.mirrors.records import Mirror, MirrorRole
 from metaserver.features.mirrors.sightings import Sightings
-from metaserver.features.mirrors.space import FILL_THIN, relief
-from metaserver.features.transfers.room import fill_of
+from metaserver.features.mirrors.space import FILL_THIN, next_suspects, relief
+from metaserver.features.transfers.room import fill_of, has_full_store
 from metaserver.service.health import Health
 from metaserver.service.passes import Pace, in_slices, on_change, repeat
 from metaserver.service.replicator import Replicator
@@ -59,23 +59,28 @@ class MirrorUpkeep:
         self._replicator = replicator
         self._health = health
         self._sightings = sightings
-        self._versions: dict[str, int] = {}  # by mirror, like the next one
+        self._versions: dict[str, int] = {}  # by mirror, like the next two
         self._fills: dict[str, tuple[str, float]] = {}  # a round, and the lowest fill since its cut
+        self._suspects: dict[str, tuple[str, ...] | None] = {}
 
     async def run(self) -> None:
+        self._suspects.clear()  # the stores may have filled anew under another leader
         await repeat(self._one_pass, self._replicator.watches.everything())
 
     async def _one_pass(self) -> Pace:
         state = self._replicator.state
-        for table in (self._versions, self._fills):
+        for table in (self._versions, self._fills, self._suspects):
             for name in table.keys() - state.mirrors.keys():
                 del table[name]
         if not (state.mirrors and mirrors.follows_members(state)):
             return on_change(pause_seconds=_PASS_SECONDS)
         fill = cache(partial(fill_of, state, self._health))
+        is_full = cache(partial(has_full_store, state, self._health))
         async for name in in_slices(state.mirrors, 20):
             if mirror := state.mirrors.get(name):
-                await self._free_space(mirror, max(map(fill, _pool_ids(state, name)), default=0.0))
+                pool_ids = _pool_ids(state, name)
+                fullest = max(map(fill, pool_ids), default=0.0)
+                await self._free_space(mirror, fullest, is_full=any(map(is_full, pool_ids)))
                 await self._notice_change(mirror)
         return Pace(_PASS_SECONDS)
 
@@ -86,7 +91,7 @@ class MirrorUpkeep:
             if self._sightings.of(mirror).version < mirror.version:
                 self._sightings.wake(mirror)
 
-    async def _free_space(self, mirror: Mirror, fill: float) -> None:
+    async def _free_space(self, mirror: Mirror, fill: float, *, is_full: bool) -> None:
         if not fill or (base := mirror.head or mirror.current) is None:
             return
         if mirror.current and not base.has_snapshots:
@@ -94,7 +99,11 @@ class MirrorUpkeep:
         round_id, lowest = self._fills.get(mirror.name, ("", fill))
         lowest = min(lowest, fill) if round_id == base.round_id else fill
         self._fills[mirror.name] = base.round_id, lowest
-        wanted = relief(mirror, fill, lowest, is_stalled=self._sightings.is_stalled(mirror))
+        is_stalled = self._sightings.is_stalled(mirror)
+        known = next_suspects(mirror, self._suspects.get(mirror.name), fill, is_full=is_full)
+        self._suspects[mirror.name] = known
+        suspects = known if known and is_full else ()
+        wanted = relief(mirror, fill, lowest, is_stalled=is_stalled, suspects=suspects)
         if wanted.released:
             await self._replicator.submit(ReleaseRounds(mirror.name, mirror.token, wanted.released))
         elif wanted.cuts_early and not is_due(mirror.schedule, clock.now_ms()):

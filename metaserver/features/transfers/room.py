@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from curve_py.errors import NoSpaceError
+from curve_py.proto.common_pb2 import StoreUsage
 from curve_py.sizes import format_size
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.state import MetaState
@@ -18,13 +19,17 @@ from metaserver.service.health import Health
 LOAD_FILL_PERCENT_MAX = 95  # of a store without its headroom
 
 
-def _usages(state: MetaState, health: Health, pool: Pool) -> Iterator[tuple[int, int]]:
-    """The taken and the usable bytes of each store that is up. One that is down takes no writes."""
+def _reports(state: MetaState, health: Health, pool: Pool) -> Iterator[StoreUsage]:
+    """Of each store that is up. One that is down takes no writes."""
     stores = {store for copyset in state.copysets_of(pool) for store in copyset.replicas}
     live = health.live()
     up = (store for store in stores if live.state_of(store) is StoreState.UP)
-    for heartbeat in filter(None, map(health.heartbeat, up)):
-        usage = heartbeat.report.usage
+    return (heartbeat.report.usage for heartbeat in filter(None, map(health.heartbeat, up)))
+
+
+def _usages(state: MetaState, health: Health, pool: Pool) -> Iterator[tuple[int, int]]:
+    """The taken and the usable bytes of each store that is up."""
+    for usage in _reports(state, health, pool):
         if usage.capacity_bytes:
             taken_bytes = usage.used_bytes + usage.reserved_bytes
             yield taken_bytes, usage.capacity_bytes - usage.headroom_bytes
@@ -39,6 +44,11 @@ def fill_of(state: MetaState, health: Health, pool_id: int) -> float:
     """Of the pool's fullest store, from 0 to 1."""
     usages = _usages(state, health, state.pools[pool_id])
     return max((min(1.0, taken / max(1, usable)) for taken, usable in usages), default=0.0)
+
+
+def has_full_store(state: MetaState, health: Health, pool_id: int) -> bool:
+    """Whether a store refuses writes that need new space. It does so before its fill is 1."""
+    return any(usage.full for usage in _reports(state, health, state.pools[pool_id]))
 
 
 def room_bytes(state: MetaState, health: Health, pool: Pool) -> int | None:

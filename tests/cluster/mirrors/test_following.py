@@ -268,7 +268,11 @@ def test_a_full_round_writes_only_what_differs(sites, url):
     assert b.shown("m") == content(a)
 
 
-def test_a_stalled_mirror_frees_its_snapshot_when_the_pool_fills(url, tmp_path):
+@pytest.mark.parametrize(
+    ("is_stalled", "is_watched"), [(True, True), (True, False), (False, False)]
+)
+def test_a_mirror_frees_its_snapshot_when_the_pool_fills(url, tmp_path, is_stalled, is_watched):
+    """A leader that did not watch the pool fill cannot know how much the snapshot holds."""
     with Site(tmp_path / "a", store_size="128MiB") as a:
         [store] = a.client.chunkservers()
         size = store.capacity_bytes * 55 // 100 // MIB * MIB  # it does not fit twice
@@ -276,14 +280,21 @@ def test_a_stalled_mirror_frees_its_snapshot_when_the_pool_fills(url, tmp_path):
         a.write("v", size=size)
         a.mirrors.enable("v", url, name="m", every="1d")
         a.mirrors.sync("m")
-        folder(url).rename(tmp_path / "away")
-        wake(a)
-        reaches(a, "failing")
-        assert list(a.snapshots.list())
+        if is_stalled:
+            folder(url).rename(tmp_path / "away")
+            wake(a)
+            reaches(a, "failing")
+        held = {each.name for each in a.snapshots.list()}
+        assert held
         with a.volumes.open("v") as volume:
+            if not is_watched:
+                a.crash("metaserver-1")
+                with pytest.raises(NoSpaceError):
+                    volume.write(0, b"x" * size)
+                a.start()
             for at in range(0, size, MIB):
                 eventually(lambda at=at: volume.write(at, b"x" * MIB), retry_on=NoSpaceError)
-        eventually(lambda: not list(a.snapshots.list()))
+        eventually(lambda: held.isdisjoint(each.name for each in a.snapshots.list()))
         assert a.read("v").count(b"x") == size
 
 
