@@ -295,6 +295,8 @@ def test_a_mirror_frees_its_snapshot_when_the_pool_fills(url, tmp_path, is_stall
             for at in range(0, size, MIB):
                 eventually(lambda at=at: volume.write(at, b"x" * MIB), retry_on=NoSpaceError)
         eventually(lambda: held.isdisjoint(each.name for each in a.snapshots.list()))
+        if is_stalled:
+            eventually(lambda: not list(a.snapshots.list()))
         assert a.read("v").count(b"x") == size
 
 
