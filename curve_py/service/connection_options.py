@@ -17,6 +17,10 @@ _CLIENT_PING_MS_MIN = 5_000
 _CONNECT_MS = 1_500
 _PENDING_CALLS_MAX = 50_000
 
+# gRPC shares connections between channels. A server that has just restarted would then count as
+# unreachable until the pause after another channel's failed attempt is over.
+OWN_CONNECTION: Options = (("grpc.use_local_subchannel_pool", 1),)
+
 
 def _pings(interval_ms: int, timeout_ms: int) -> Options:
     return (

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Hashable, Iterable
 from dataclasses import asdict, dataclass
 from typing import Any
 
@@ -19,6 +19,7 @@ from curve_py.proto import chunkserver_pb2 as pb
 from curve_py.proto import chunkserver_pb2_grpc, common_pb2
 from curve_py.proto.activity_pb2 import ByCopyset, IoCounters, TakeIoCountersRequest
 from curve_py.service.channel import AsyncSignedChannel
+from curve_py.service.connection_options import OWN_CONNECTION
 from curve_py.service.rpc_errors import from_rpc_error
 from curve_py.types import PROTOCOL_VERSION
 from metaserver.domain.cluster import has_pruning
@@ -52,11 +53,20 @@ _CLOSE_SECONDS = 60.0  # for calls that are under way when a chunkserver moves
 _CHECK_SECONDS = 24 * 3600.0  # a chunkserver that is gone is noticed by the connection
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class _Channel:
     address: str
     channel: AsyncSignedChannel
     stub: Any
+    has_failed: bool = False
+    failed_process: Hashable = None  # the start of the store that the last failed call was for
+
+    def suits(self, address: str, process: Hashable) -> bool:
+        """After a failure, gRPC fails all calls for up to a second without trying to connect.
+
+        That must not hit a store which has started since, and which health already shows as up.
+        """
+        return address == self.address and (not self.has_failed or process == self.failed_process)
 
 
 class GrpcChunkserverGateway:
@@ -67,13 +77,16 @@ class GrpcChunkserverGateway:
         credential: Credential,
         state: Callable[[], MetaState] = MetaState,
         mark_of: Callable[[bytes], bytes] = lambda _: b"",
+        process_of: Callable[[bytes], Hashable] = lambda _: None,
     ) -> None:
+        """`process_of` returns another value for each start of a store."""
         self._credential = credential
         self._state = state
         self._mark_of = mark_of
+        self._process_of = process_of
         self._orders = asyncio.Semaphore(_ORDERS_AT_ONCE)
         self._channels: dict[bytes, _Channel] = {}
-        self._closing: set[asyncio.Task[None]] = set()  # channels to earlier addresses
+        self._closing: set[asyncio.Task[None]] = set()  # channels that were replaced
         # The last table of peers, and its encoding: every chunkserver gets the same one.
         self._peers: tuple[list[tuple[bytes, str]], bytes] = ([], b"")
 
@@ -379,27 +392,30 @@ class GrpcChunkserverGateway:
     ) -> Any:
         """`store_id` is needed only for a request that names no store."""
         request.header.protocol_version = PROTOCOL_VERSION
+        store_id = store_id or request.store_id
+        process = self._process_of(store_id)
+        channel = self._channel(address, store_id, process)
         try:
-            stub = self._stub(address, store_id or request.store_id)
             async with self._orders if seconds <= _FORM_SECONDS else contextlib.nullcontext():
-                return await getattr(stub, method)(request, timeout=seconds)
+                return await getattr(channel.stub, method)(request, timeout=seconds)
         except grpc.RpcError as error:
+            channel.has_failed, channel.failed_process = True, process
             raise UnreachableError(str(from_rpc_error(error, address))) from None
-        except grpc.aio.UsageError:  # closed while it waited for its turn: it has another address
-            raise UnreachableError(f"{address} is no longer the chunkserver's.") from None
+        except grpc.aio.UsageError:  # closed while it waited for its turn
+            raise UnreachableError(f"The chunkserver {address} has moved or restarted.") from None
 
-    def _stub(self, address: str, store_id: bytes) -> Any:
+    def _channel(self, address: str, store_id: bytes, process: Hashable) -> _Channel:
         known = self._channels.get(store_id)
-        if known is not None and known.address == address:
-            return known.stub
+        if known is not None and known.suits(address, process):
+            return known
         if known is not None:  # else it would try to connect for ever
             closing = asyncio.create_task(known.channel.close(_CLOSE_SECONDS))
             self._closing.add(closing)
             closing.add_done_callback(self._closing.discard)
-        channel = AsyncSignedChannel(address, self._credential)
+        channel = AsyncSignedChannel(address, self._credential, OWN_CONNECTION)
         stub = chunkserver_pb2_grpc.ChunkserverAdminStub(channel)
         self._channels[store_id] = _Channel(address, channel, stub)
-        return stub
+        return self._channels[store_id]
 
 
 def _outcome(answer: pb.CopysetOutcome) -> CopysetOutcome:

@@ -12,12 +12,10 @@ from curve_py.errors import CurveError
 from curve_py.proto import access_pb2 as pb
 from curve_py.proto.access_pb2_grpc import KeyringServiceStub
 from curve_py.service.channel import AsyncSignedChannel
+from curve_py.service.connection_options import OWN_CONNECTION
 from curve_py.service.rpc_errors import from_rpc_error
 
 _CALL_SECONDS = 5.0
-# gRPC shares connections between channels. A server that has just restarted would then count as
-# unreachable until the pause after another channel's failed attempt is over.
-_OWN_CONNECTION = (("grpc.use_local_subchannel_pool", 1),)
 
 
 async def deliver(keyring: Keyring, address: str) -> pb.KeyringState:
@@ -38,7 +36,7 @@ async def _deliver(keyring: Keyring, address: str, credential: Credential) -> pb
     import pyrage
     from pyrage.x25519 import Recipient
 
-    channel = AsyncSignedChannel(address, credential, _OWN_CONNECTION)
+    channel = AsyncSignedChannel(address, credential, OWN_CONNECTION)
     stub = KeyringServiceStub(channel)
     try:
         state: pb.KeyringState = await stub.GetKeyringState(

@@ -175,7 +175,9 @@ def assemble(
     replicator = Replicator(node, listed.address_of, ask_log_versions)
     health = Health(settings.gone_after_seconds, replicator.watches.notify_news)
     marks = StoreMarks(replicator, health, partial(fence_users, replicator, spares_waiting=True))
-    gateway = GrpcSurveyGateway(credential, lambda: replicator.state, marks.mark_of)
+    gateway = GrpcSurveyGateway(
+        credential, lambda: replicator.state, marks.mark_of, health.process_of
+    )
     features, failover_seconds = (
         Features(replicator, health, gateway),
         settings.gateway_failover_seconds,

@@ -387,6 +387,11 @@ class Health:
     def heartbeat(self, store_id: bytes) -> Heartbeat | None:
         return self._heartbeats.get(store_id)
 
+    def process_of(self, store_id: bytes) -> tuple[int, int] | None:
+        """The `process` of the last heartbeat; None when there was none."""
+        heartbeat = self._heartbeats.get(store_id)
+        return heartbeat.process if heartbeat else None
+
     def age_ms(self, store_id: bytes) -> int:
         """Of the last heartbeat; 0 when there was none."""
         heartbeat = self._heartbeats.get(store_id)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -14,6 +15,7 @@ from curve_py.proto.chunkserver_pb2_grpc import (
     ChunkserverAdminServicer,
     add_ChunkserverAdminServicer_to_server,
 )
+from curve_py.service.connection_options import channel_options
 from curve_py.service.server import listen, make_server
 from metaserver.adapters.chunkserver_gateway import GrpcChunkserverGateway
 from metaserver.domain.ports import ChangeOutcome, MemberChange, UnreachableError
@@ -127,6 +129,35 @@ async def test_nobody_connects_to_where_a_chunkserver_was(served: Any) -> None:
         attempts = 0
         await asyncio.sleep(1.5)  # more than the longest pause between two attempts
         assert not attempts
+
+
+@pytest.mark.real_time
+async def test_a_restarted_chunkserver_takes_the_first_order(monkeypatch) -> None:
+    monkeypatch.setattr("curve_py.service.channel._OPTIONS", channel_options(600_000, 600_000))
+
+    async def start(address):
+        server = make_server(SECRET)
+        add_ChunkserverAdminServicer_to_server(Recorder(), server)
+        address = listen(server, address)
+        await server.start()
+        return server, address
+
+    # No other test can take the port on this address while the server is away.
+    server, address = await start(f"127.77.{os.getpid() % 250}.1:0")
+    starts = {STORE: 1}
+    gateway = GrpcChunkserverGateway(SECRET, process_of=starts.get)
+    try:
+        await server.stop(0)
+        with pytest.raises(UnreachableError):
+            await gateway.set_limits(address, STORE, 1, 1)
+        server, _ = await start(address)
+        with pytest.raises(UnreachableError):  # without a heartbeat, the pause holds
+            await gateway.set_limits(address, STORE, 1, 1)
+        starts[STORE] = 2
+        await gateway.set_limits(address, STORE, 1, 1)
+    finally:
+        await gateway.close()
+        await server.stop(0)
 
 
 async def test_every_failure_is_tried_again_by_the_caller(served: Any) -> None:
