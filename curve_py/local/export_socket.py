@@ -8,26 +8,47 @@ import os
 import pwd
 import socket
 import stat
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
 from curve_py.errors import ConflictError, InvalidError
+from curve_py.local.processes import has_ended
 
+_LINGER_SECONDS = 5.0
+_POLL_SECONDS = 0.02
 _LIBVIRT_USERS = ("libvirt-qemu", "qemu")  # as which libvirt runs QEMU on Debian, and on Fedora
 
 
 def remove_dead_socket(path: str) -> None:
-    """A socket that nobody listens on is removed; anything else at its place stays."""
+    """A socket that nobody listens on is removed; anything else at its place stays.
+
+    The socket of a killed exporter accepts connections until the kernel has ended its io_uring, so
+    this waits for one whose process has ended. It may also be a daemon's that has forked since.
+    """
+    deadline = time.monotonic() + _LINGER_SECONDS
     try:
         if not stat.S_ISSOCK(os.lstat(path).st_mode):
             raise ConflictError(f"{path} exists and is no socket.", "Remove it, or use another.")
-        with socket.socket(socket.AF_UNIX) as probe:
-            probe.connect(path)
+        while _has_listener_ended(path) and time.monotonic() < deadline:
+            time.sleep(_POLL_SECONDS)
         raise ConflictError(f"Another process serves {path}.", "Use another path.")
     except FileNotFoundError:
         return
     except ConnectionRefusedError:
         os.unlink(path)
+
+
+def _has_listener_ended(path: str) -> bool:
+    """Raises ConnectionRefusedError if the socket no longer listens."""
+    with socket.socket(socket.AF_UNIX) as probe:
+        probe.setblocking(False)
+        try:
+            probe.connect(path)
+        except BlockingIOError:  # its backlog is full, so the kernel does not name the process
+            return True
+        pid = probe.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED)  # the first of three fields
+    return has_ended(pid)
 
 
 def owner_ids(owner: str) -> tuple[int, int]:

@@ -72,6 +72,11 @@ def _started_at(pid: int) -> str:
     return "" if after_name[0] in "ZX" else f"{boot}/{after_name[19]}"
 
 
+def has_ended(pid: int) -> bool:
+    """Also true of a zombie, and of a process that this PID namespace does not show."""
+    return not _started_at(pid)
+
+
 def _logs_in(pid: int) -> Path | None:
     """The cluster directory that has the process's log now, also after a move; None: not known."""
     try:

@@ -158,7 +158,13 @@ def test_a_snapshot_is_read_only_and_restarts_with_its_own_key(
     command = [console_script("curve-exporter"), "--record", record_file(directory, own.address)]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as as_unit:
         try:
-            assert any('"serving"' in line for line in as_unit.stderr)
+            said = []
+            for line in as_unit.stderr:
+                said.append(line)
+                if '"serving"' in line:
+                    break
+            else:
+                pytest.fail(f"The exporter has ended: {''.join(said)}")
             assert stat.S_IMODE(os.stat(own.socket).st_mode) == 0o600
             with connected(own.socket, "--read-only") as run:
                 run("read -P 5 0 4k")
