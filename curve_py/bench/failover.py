@@ -36,6 +36,7 @@ _STOP_SECONDS = 10.0
 _AFTER_STOP_SECONDS = 3.0
 STORE_BYTES = 2 * 1024**3
 _RECOVERY_SECONDS = 120.0
+_RETURN_SECONDS = 30.0
 _SLOW_NS = 100_000_000
 _SERVING = (common.REPLICA_ROLE_LEADER, common.REPLICA_ROLE_FOLLOWER)
 
@@ -118,6 +119,9 @@ class Bench:
             name = f"bench-failover-{os.getpid()}-{title}-{number}"
             volume = cluster.volumes().create(name, _VOLUME_BYTES)
             try:
+                # A stand-in hands over by itself, so a fault would hit a mere follower. One that
+                # still leads after this wait has no preferred leader to return to.
+                wait_preferred_leaders(meta, _RETURN_SECONDS, volume.volume_id)
                 plan = Plan.of(meta, volume.volume_id)
                 ledger = Ledger(plan.offsets(_SLOTS))
                 with (
@@ -208,6 +212,23 @@ def wait_caught_up(meta: MetaClient, reports: int = 3) -> None:
             more = f", and {len(missing) - 1} more" if len(missing) > 1 else ""
             raise CurveTimeoutError(f"The replicas have not caught up in time: {why}{more}.")
         time.sleep(0.5)
+
+
+def wait_preferred_leaders(meta: MetaClient, seconds: float, volume_id: int = 0) -> bool:
+    """Returns whether each copyset, or each of that volume, has its preferred leader in time.
+
+    That one takes over some seconds after a start, a fault or a scheduler's decision. Blocks.
+    """
+    deadline = time.monotonic() + seconds
+    request = pb.ListCopysetsRequest(volume_id=volume_id)
+    while any(
+        each.leader_store_id != each.preferred_leader
+        for each in meta.call("ListCopysets", request).copysets
+    ):
+        if time.monotonic() > deadline:
+            return False
+        time.sleep(0.5)
+    return True
 
 
 def _missing(copyset: pb.Copyset, committed: int) -> Iterator[str]:

@@ -23,7 +23,7 @@ def test_leadership_leaves_and_returns_and_health_tells():
     runs = {each["name"]: each["runs"][0] for each in json.loads(done.stdout)["scenarios"]}
     assert list(runs) == [fault.name for fault in FAULTS]
     for name, run in runs.items():
-        assert run["led_at_end"] == 0, name
+        assert run["led_at_end"] == 0, (name, {**run, "series": "..."})
         assert run["findings"], name
         assert run["returned_after_seconds"] is not None, name
     assert "disk_slow" in runs["slow_disk"]["findings"]

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from curve_py.bench.bad_link import Network
-from curve_py.bench.failover import Plan, wait_caught_up
+from curve_py.bench.failover import Plan, wait_caught_up, wait_preferred_leaders
 from curve_py.bench.observer import Observer
 from curve_py.bench.temporary import configure, temporary_cluster
 from curve_py.client import Cluster
@@ -58,12 +58,8 @@ class Zones:
         return [each.data_address for each in chunkservers].index(leader)
 
     def wait_for_leaders(self) -> None:
-        """A preferred leader takes over some seconds after a start or a scheduler's decision."""
-        deadline = time.monotonic() + _RETURN_SECONDS_MAX
-        while any(c.leader_store_id != c.preferred_store_id for c in self.cluster.copysets()):
-            if time.monotonic() > deadline:
-                raise UnavailableError("Leaders keep moving.", "Run this on a quieter machine.")
-            time.sleep(0.5)
+        if not wait_preferred_leaders(self.cluster.client, _RETURN_SECONDS_MAX):
+            raise UnavailableError("Leaders keep moving.", "Run this on a quieter machine.")
 
     def create_far(self, volume: str, size_bytes: int, pool: str = "") -> None:
         """Creates a volume whose leader is not in HOME."""
