@@ -10,6 +10,7 @@
 #include <cstring>
 #include <filesystem>
 #include <functional>
+#include <iostream>
 #include <map>
 #include <memory>
 #include <optional>
@@ -455,6 +456,22 @@ struct Spine : testing::Test {
     }
   }
 
+  // Shows why requests may wait: the space of each store, and the logs of its replicas.
+  void print_stores() {
+    for (const auto& server : servers) {
+      if (!server) continue;
+      const ServerStatus store = server->status(true);
+      std::cerr << "store " << store.store.text() << ": full " << store.full << ", free "
+                << store.blocks_free << ", reserved " << store.blocks_reserved << ", pending "
+                << store.blocks_pending_free << "\n";
+      for (const CopysetStatus& each : store.copysets) {
+        std::cerr << "  copyset " << each.copyset << ": leads "
+                  << (each.role == raft::Role::kLeader) << ", syncing " << each.syncing << ", term "
+                  << each.term << ", last " << each.last << ", commit " << each.commit << "\n";
+      }
+    }
+  }
+
   // Writes so many pieces at once, `step` apart; returns how many found no space. Every one ends.
   size_t write_at_once(size_t count, size_t bytes, uint64_t from, uint64_t step) {
     struct Write : client::IoRequest {
@@ -478,6 +495,7 @@ struct Spine : testing::Test {
           for (auto& write : writes) client->submit(write.get());
         },
         [&] { return left == 0; });
+    if (left != 0) print_stores();
     if (left != 0) abort();  // they are still under way, and this is where they live
     for (auto& write : writes) {
       EXPECT_TRUE(write->code == Code::kOk || write->code == Code::kNoSpace)
