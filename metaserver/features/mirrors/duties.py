@@ -18,7 +18,7 @@ from metaserver.features.mirrors.commands.settling import SettleMirror, is_settl
 from metaserver.features.mirrors.records import Mirror, MirrorRole
 from metaserver.features.mirrors.sightings import Sightings
 from metaserver.features.mirrors.space import FILL_THIN, next_suspects, relief
-from metaserver.features.transfers.room import fill_of, has_full_store
+from metaserver.features.transfers.room import fill_of
 from metaserver.service.health import Health
 from metaserver.service.passes import Pace, in_slices, on_change, repeat
 from metaserver.service.replicator import Replicator
@@ -44,7 +44,8 @@ async def wait_for_relief(state: MetaState, health: Health, mirror: Mirror) -> N
         return
     for _ in range(_RELIEF_PASSES):
         await asyncio.sleep(_PASS_SECONDS)
-        if all(fill_of(state, health, each) < FILL_THIN for each in _pool_ids(state, mirror.name)):
+        fills = (fill_of(state, health, each) for each in _pool_ids(state, mirror.name))
+        if all(each.fraction < FILL_THIN for each in fills):
             return
 
 
@@ -75,12 +76,11 @@ class MirrorUpkeep:
         if not (state.mirrors and mirrors.follows_members(state)):
             return on_change(pause_seconds=_PASS_SECONDS)
         fill = cache(partial(fill_of, state, self._health))
-        is_full = cache(partial(has_full_store, state, self._health))
         async for name in in_slices(state.mirrors, 20):
             if mirror := state.mirrors.get(name):
-                pool_ids = _pool_ids(state, name)
-                fullest = max(map(fill, pool_ids), default=0.0)
-                await self._free_space(mirror, fullest, is_full=any(map(is_full, pool_ids)))
+                fills = list(map(fill, _pool_ids(state, name)))
+                fullest = max((each.fraction for each in fills), default=0.0)
+                await self._free_space(mirror, fullest, is_full=any(each.is_full for each in fills))
                 await self._notice_change(mirror)
         return Pace(_PASS_SECONDS)
 

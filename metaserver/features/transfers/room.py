@@ -6,7 +6,8 @@ asyncio loop.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 from curve_py.errors import NoSpaceError
 from curve_py.proto.common_pb2 import StoreUsage
@@ -19,6 +20,11 @@ from metaserver.service.health import Health
 LOAD_FILL_PERCENT_MAX = 95  # of a store without its headroom
 
 
+class Fill(NamedTuple):
+    fraction: float  # of the fullest store, from 0 to 1
+    is_full: bool  # a store refuses writes that need new space, which it does before it reaches 1
+
+
 def _reports(state: MetaState, health: Health, pool: Pool) -> Iterator[StoreUsage]:
     """Of each store that is up. One that is down takes no writes."""
     stores = {store for copyset in state.copysets_of(pool) for store in copyset.replicas}
@@ -27,28 +33,23 @@ def _reports(state: MetaState, health: Health, pool: Pool) -> Iterator[StoreUsag
     return (heartbeat.report.usage for heartbeat in filter(None, map(health.heartbeat, up)))
 
 
-def _usages(state: MetaState, health: Health, pool: Pool) -> Iterator[tuple[int, int]]:
-    """The taken and the usable bytes of each store that is up."""
-    for usage in _reports(state, health, pool):
+def _usages(reports: Iterable[StoreUsage]) -> Iterator[tuple[int, int]]:
+    """The taken and the usable bytes of each store."""
+    for usage in reports:
         if usage.capacity_bytes:
             taken_bytes = usage.used_bytes + usage.reserved_bytes
             yield taken_bytes, usage.capacity_bytes - usage.headroom_bytes
 
 
 def _rooms(state: MetaState, health: Health, pool: Pool) -> list[int]:
-    usages = _usages(state, health, pool)
+    usages = _usages(_reports(state, health, pool))
     return [max(0, usable * LOAD_FILL_PERCENT_MAX // 100 - taken) for taken, usable in usages]
 
 
-def fill_of(state: MetaState, health: Health, pool_id: int) -> float:
-    """Of the pool's fullest store, from 0 to 1."""
-    usages = _usages(state, health, state.pools[pool_id])
-    return max((min(1.0, taken / max(1, usable)) for taken, usable in usages), default=0.0)
-
-
-def has_full_store(state: MetaState, health: Health, pool_id: int) -> bool:
-    """Whether a store refuses writes that need new space. It does so before its fill is 1."""
-    return any(usage.full for usage in _reports(state, health, state.pools[pool_id]))
+def fill_of(state: MetaState, health: Health, pool_id: int) -> Fill:
+    reports = list(_reports(state, health, state.pools[pool_id]))
+    fractions = (min(1.0, taken / max(1, usable)) for taken, usable in _usages(reports))
+    return Fill(max(fractions, default=0.0), any(usage.full for usage in reports))
 
 
 def room_bytes(state: MetaState, health: Health, pool: Pool) -> int | None:
