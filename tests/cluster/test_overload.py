@@ -26,11 +26,11 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.health_pb2 import GetHeardNodesRequest
 from curve_py.records.volumes import AttachMode
 from curve_py.service import channel, lifecycle
+from curve_py.service.connection_options import OWN_CONNECTION
 from curve_py.service.instance import Instance, Service
 from curve_py.service.meta_client import AsyncMetaClient
 
 VOLUMES_PER_NODE, WATCHES_PER_VOLUME = 2, 10
-OWN_CONNECTIONS = ("grpc.use_local_subchannel_pool", 1)
 
 
 class Streams:
@@ -58,7 +58,7 @@ class Node(AsyncMetaClient):
 @pytest.fixture
 def servers(tmp_path, monkeypatch):
     lifecycle._allow_descriptors()
-    monkeypatch.setattr(channel, "_OPTIONS", (*channel._OPTIONS, OWN_CONNECTIONS))
+    monkeypatch.setattr(channel, "_OPTIONS", (*channel._OPTIONS, *OWN_CONNECTION))
     made = RunningCluster(tmp_path / "cluster", copysets=8)
     gc.disable()  # a collection would stall all nodes at once
     try:
@@ -71,7 +71,7 @@ def servers(tmp_path, monkeypatch):
 
 async def hold_names(directory, *names):
     lifecycle._allow_descriptors()
-    channel._OPTIONS += (OWN_CONNECTIONS,)
+    channel._OPTIONS += OWN_CONNECTION
     with RunningCluster(Path(directory)).connect() as found:
         clients = [AsyncMetaClient(found.metaservers, found.credential) for _ in names]
     tasks = []
