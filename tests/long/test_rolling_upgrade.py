@@ -389,6 +389,29 @@ def test_health_names_a_downgrade_that_came_too_late(mixed):
     assert "too old" not in mixed.run("health").stdout
 
 
+@pytest.mark.parametrize("mixed", ["0.5.0"], indirect=True)
+def test_a_rolling_upgrade_with_a_paused_policy_can_be_taken_back(mixed):
+    load, idle_writes = start_clients(mixed)
+    mixed.old_curve("policy", "create", "nightly", "--all", "--at", "02:00")
+    mixed.old_curve("policy", "pause", "nightly")
+    for name in (*mixed.metaservers, *mixed.chunkservers):
+        mixed.old_curve("snapshot", "create", "busy@passing")
+        restart_in_turn(mixed, name)
+        mixed.old_curve("snapshot", "delete", "busy@passing")
+        load.goes_on()
+    check_snapshots(mixed, load, idle_writes)
+    for name in ("metaserver-3", "chunkserver-1"):
+        for old in (True, False):
+            mixed.restart(name, old)
+            load.goes_on()
+    assert mixed.curve("policy", "show", "nightly")["policy"]["paused"]
+    mixed.curve("feature", "enable")
+    assert {each["state"] for each in mixed.curve("feature", "list")["features"]} == {"on"}
+    load.goes_on()
+    check_an_old_client_uses_a_loading_volume(mixed)
+    check_content_once_strict(mixed, load, idle_writes)
+
+
 def check_the_schedule_still_backs_up(mixed, url):
     since_ms = 1000 * time.time()
     with mixed.connect() as cluster:

@@ -13,10 +13,11 @@ import pytest
 from cluster.released.additions import SCATTERED, serving_image
 from harness.cluster import RunningCluster, processes_of
 from harness.releases import RELEASES
+from harness.wait import eventually
 
 from curve_py.bench.systems import CurveSystem
 from curve_py.client import Cluster
-from curve_py.errors import ConflictError
+from curve_py.errors import ConflictError, CorruptError
 from metaserver.domain.state_file import restore
 
 KIB, MIB = 1 << 10, 1 << 20
@@ -25,7 +26,10 @@ WITH_LAYERS = list(RELEASES)[1:]
 UNFLUSHED = {
     "0.1.0": {"write", "zero", "fence", "delete_volume"},
     **{each: {"write", "hole", "fence", "delete_volume", "cut", "branch"} for each in WITH_LAYERS},
-    "0.4.0": {"write", "hole", "fence", "cut", "branch", "retire", "sweep", "prune"},
+    **{
+        each: {"write", "hole", "fence", "cut", "branch", "retire", "sweep", "prune"}
+        for each in WITH_LAYERS[2:]
+    },
 }
 
 
@@ -242,6 +246,30 @@ def check_additions_of_0_4(cluster):
         cluster.policies().delete(word)  # its repository is not in the archive
 
 
+def check_additions_of_0_5(cluster, tmp_path):
+    volumes, snapshots, policies = cluster.volumes(), cluster.snapshots(), cluster.policies()
+    for name in ("ended-flushed", "ended-logged"):
+        policy, [schedule] = policies.get(name), snapshots.schedules(name)
+        assert (policy.paused, policy.backup, schedule.backup) == (True, None, None)
+        url = str(tmp_path / name)
+        [schedule] = snapshots.schedule(name, "366d", 2, backup_to=url)
+        for plan in (schedule.backup, policies.update(name, backup_to=url).backup):
+            assert (plan.keep, bool(plan.recipient)) == (40, True)  # as before they ended
+        assert not policies.resume(name).paused
+    assert len(list(snapshots.list("long"))) == 255
+    assert "refused" not in {each.name for each in volumes.list()}
+
+    eventually(  # before any client has read the sector
+        lambda: {(each.code, each.subject) for each in cluster.health().findings},
+        holds=lambda found: ("sectors_lost", "lost") in found,
+    )
+    with volumes.open("lost") as volume:
+        with pytest.raises(CorruptError):
+            volume.read(0, 4 * KIB)
+        volume.write(0, bytes(4 * KIB))
+        assert volume.read(0, 8 * KIB) == bytes(4 * KIB) + b"kept".ljust(4 * KIB, b"!")
+
+
 @pytest.mark.parametrize(
     ("old", "guards"), [(each, each != "0.2.0") for each in WITH_LAYERS], indirect=["old"]
 )
@@ -256,6 +284,9 @@ def test_a_killed_strict_cluster_with_layers_and_a_load_goes_on(old, guards, tmp
     [trashed] = state.trash.values()
     assert bool(state.marks) == guards
     assert bool(state.policies) == (("exact-flushed", 0) in expected)
+    has_pauses = ("ended-flushed", 0) in expected
+    paused = [name for name, policy in state.policies.items() if policy.paused]
+    assert paused == ["ended-flushed"] * has_pauses  # the other one is only in the log
     old.curve("up")
     for schedule in (each for volume in listed for each in volume["schedules"]):
         del schedule["next_at_ms"], schedule["failure"]  # it is due a year after it was written
@@ -268,12 +299,15 @@ def test_a_killed_strict_cluster_with_layers_and_a_load_goes_on(old, guards, tmp
         check_access(old, cluster)
         if 1000 * (time.time() + 3600) < trashed.expires_at_ms:  # the trash keeps at most a year
             for word in ("flushed", "logged"):
-                cluster.trash().restore(f"trashed-{word}")
+                is_flat = not cluster.trash().restore(f"trashed-{word}").source
+                assert is_flat == has_pauses  # release 0.5.0 has flattened it in the trash
                 expected[f"trashed-{word}", 0] = expected[f"plain@{word}", 0].copy()
         with volumes.open("scattered") as volume:
             assert all(volume.read(at, 512) == (at + 1).to_bytes(512) for at in SCATTERED)
         if state.policies:
             check_additions_of_0_4(cluster)
+        if has_pauses:
+            check_additions_of_0_5(cluster, tmp_path)
         if guards:
             check_additions_of_0_3(old, cluster)
         check_content(volumes, expected)

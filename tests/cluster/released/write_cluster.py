@@ -45,6 +45,8 @@ if HAS_GUARDS := hasattr(Cluster, "mirrors"):  # since release 0.3.0
     import additions_0_3
 if HAS_POLICIES := hasattr(Cluster, "policies"):  # since release 0.4.0
     import additions_0_4
+if HAS_PAUSES := "PausePolicy" in pb.DESCRIPTOR.services_by_name["MetaService"].methods_by_name:
+    import additions_0_5  # since release 0.5.0
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 # The stores remember their peers' addresses, and call them after a start. No other cluster on a
@@ -172,6 +174,9 @@ def live_and_die(local, description, model):
             additions_0_3.add_mirrors(cluster, model, directory.parent)
             if HAS_POLICIES:
                 additions_0_4.add_round(cluster, model, directory.parent, "flushed")
+            if HAS_PAUSES:
+                additions_0_5.add_once(cluster, model, local)
+                additions_0_5.add_round(cluster, model, directory.parent, "flushed")
             additions_0_3.add_delta_log(cluster, local)
         fill_metaserver_logs(cluster, directory)
     CurveSystem(local).wait_drained()
@@ -195,6 +200,9 @@ def live_and_die(local, description, model):
     if HAS_POLICIES:
         additions_0_4.add_round(cluster, model, directory.parent, "logged")
         additions_0_4.await_pruning()
+    if HAS_PAUSES:
+        additions_0_5.add_round(cluster, model, directory.parent, "logged")
+        additions_0_5.add_refusal(cluster)
     first = volumes.open("held", holder="first")
     model.write(first, "held", 0, 8 * KIB, "logged-first")
     second = volumes.open("held", AttachMode.EXCLUSIVE, holder="second")
