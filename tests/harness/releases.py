@@ -3,3 +3,4 @@
 from harness.paths import ROOT
 
 RELEASES = dict(map(str.split, (ROOT / "tools/releases.txt").read_text().splitlines()))
+PREVIOUS = list(RELEASES)[-1]

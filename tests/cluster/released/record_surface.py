@@ -1,12 +1,14 @@
 """Prints what the installed Curve offers to scripts and programs, one `name = value` per line.
 
-    RELEASE/bin/python -P record_surface.py SOURCE_TREE > surface-VERSION.txt
+    RELEASE/bin/python -P record_surface.py SOURCE_TREE
 
-It runs under each release and under today's code alike, so it uses only released interfaces.
+It runs under the previous release and under today's code alike. A release's record keeps only the
+lines that documented.py selects.
 Declarations are read by introspection. JSON fields, metrics and HTTP routes are observed on a
 small cluster with a block device, which needs root. The source tree supplies the chart's values.
 test_stored_cluster.py checks the fields of `curve store`.
-A line that begins with `required` names something that a caller must give.
+A line that begins with `required` names something that a caller must give, and one that
+begins with `wire` gives the encoding of a message that servers of two versions exchange.
 """
 
 from __future__ import annotations
@@ -37,8 +39,11 @@ from prometheus_client.parser import text_string_to_metric_families
 import curve_py.client
 import curve_py.errors
 import curve_py.proto
+from curve_py.backup.catalog import BackupCatalog
 from curve_py.cli.main import main as curve_main
 from curve_py.cli.tree import app
+from curve_py.client.agent import AgentClient, AsyncAgentClient
+from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
 
 SERVICES = {
@@ -46,14 +51,10 @@ SERVICES = {
     "curve-chunkserver": ("chunkserver.settings", "ChunkserverSettings"),
     "curve-agent": ("node_agent.settings", "AgentSettings"),
     "curve-csi": ("csi_driver.settings", "CsiSettings"),
+    "curve-gateway": ("curve_py.gateway.settings", "GatewaySettings"),
+    "curve-share-server": ("csi_driver.share_server.settings", "ShareServerSettings"),
+    "curve-worker": ("curve_py.worker.settings", "WorkerSettings"),
 }
-IS_FIRST_RELEASE = not hasattr(curve_py.client, "Snapshots")
-if not IS_FIRST_RELEASE:
-    SERVICES |= {
-        "curve-gateway": ("curve_py.gateway.settings", "GatewaySettings"),
-        "curve-share-server": ("csi_driver.share_server.settings", "ShareServerSettings"),
-        "curve-worker": ("curve_py.worker.settings", "WorkerSettings"),
-    }
 JSON_TYPES = {dict: "object", list: "list", str: "text", bool: "boolean", type(None): "null"}
 WAIT_SECONDS = 120.0
 
@@ -84,7 +85,7 @@ def services():
         command = [Path(sys.executable).with_name(program), "--help"]
         text = subprocess.run(command, check=True, capture_output=True, text=True).stdout
         for line in re.findall(r"^  (-\S.*?)(?:  |$)", text, re.MULTILINE):
-            for flag in re.findall(r"--[a-z-]+", line):
+            for flag in re.findall(r"--[a-z0-9-]+", line):
                 yield f"service {program}: {flag}", "flag"
         settings = getattr(importlib.import_module(module), model)
         yield f"service {program}: variables", settings.model_config["env_prefix"]
@@ -97,6 +98,8 @@ def services():
 def library():
     for name in curve_py.client.__all__:
         yield from members(getattr(curve_py.client, name), f"library {name}")
+    for kind in (BackupCatalog, AgentClient, AsyncAgentClient):
+        yield from members(kind, f"library {kind.__name__}")
     for name, error in vars(curve_py.errors).items():
         if isinstance(error, type) and issubclass(error, curve_py.errors.CurveError):
             yield f"error {name}", str(error.kind)
@@ -135,29 +138,26 @@ def parameters(call, title):
 
 
 def protocol():
-    """Names matter to code that uses the generated modules, and numbers to older peers."""
-    modules = pkgutil.iter_modules(curve_py.proto.__path__, "curve_py.proto.")
-    for name in (each.name for each in modules if each.name.endswith("_pb2")):
-        file = importlib.import_module(name).DESCRIPTOR
-        for service in file.services_by_name.values():
-            for rpc in service.methods:
-                sent, answered = rpc.input_type.name, rpc.output_type.name
-                yield f"rpc {rpc.full_name}", f"{sent} {'stream ' * rpc.server_streaming}{answered}"
-        yield from messages(file.message_types_by_name.values(), file.enum_types_by_name.values())
+    """Only the agent's calls are offered to programs. The others matter to a rolling upgrade."""
+    for rpc in agent_pb2.DESCRIPTOR.services_by_name["NodeAgent"].methods:
+        sent, answered = rpc.input_type.name, rpc.output_type.name
+        yield f"rpc {rpc.full_name}", f"{sent} {'stream ' * rpc.server_streaming}{answered}"
+    for module in pkgutil.iter_modules(curve_py.proto.__path__, "curve_py.proto."):
+        if module.name.endswith("_pb2"):
+            file = importlib.import_module(module.name).DESCRIPTOR
+            word = "proto" if file is agent_pb2.DESCRIPTOR else "wire"
+            yield from messages(word, file.message_types_by_name, file.enum_types_by_name)
 
 
-def messages(kinds, enums):
-    for one in enums:
-        yield from ((f"proto {one.full_name}.{v.name}", str(v.number)) for v in one.values)
-    for kind in kinds:
+def messages(word, kinds, enums):
+    for one in enums.values():
+        yield from ((f"{word} {one.full_name}.{v.name}", str(v.number)) for v in one.values)
+    for kind in kinds.values():
         for field in kind.fields:
-            inner = field.message_type or field.enum_type
-            of = inner.name if inner else f"type {field.type}"
-            yield (
-                f"proto {field.full_name}",
-                f"{field.number} {'repeated ' * field.is_repeated}{of}",
-            )
-        yield from messages(kind.nested_types, kind.enum_types)
+            yield f"{word} {field.full_name}", str(field.number)
+            encoding = f"{'repeated ' * field.is_repeated}type {field.type}"
+            yield f"wire {kind.full_name} #{field.number}", encoding
+        yield from messages(word, kind.nested_types_by_name, kind.enum_types_by_name)
 
 
 def rest_api():
@@ -192,10 +192,8 @@ def declared_names(source):
 
 def bench_report():
     """A report's JSON is these records as they are."""
-    try:
-        report = importlib.import_module("curve_py.bench.report")
-    except ModuleNotFoundError:
-        report = importlib.import_module("curve_py.cli.bench.report")  # release 0.1.0
+    from curve_py.bench import report
+
     for kind in (report.Report, report.Result, report.Sample, report.Verdict):
         for field in dataclasses.fields(kind):
             yield f"json bench run: {kind.__name__}.{field.name}", ""
@@ -396,7 +394,7 @@ def use_a_share(session):
         session.record(verb, "s")
 
 
-def use_additions_of_0_3(session):
+def use_a_mirror(session):
     record = session.record
     for verb in ("feature enable", "feature list"):
         record(verb)
@@ -408,6 +406,20 @@ def use_additions_of_0_3(session):
         record(f"mirror {verb}", "m")
     record("pool show", "default")
     record("chunkserver show", "chunkserver-1")
+
+
+def use_a_policy(session):
+    record = session.record
+    record("repository create", "r", session.directory / "named")
+    record("volume label", "m", "tier=gold")
+    record("policy create", "p", "--label", "tier=none", "--at", "02:00", "--backup-to", "r")
+    record("policy update", "p", "--keep", "3")
+    for verb in ("policy list", "repository list", "protection"):
+        record(verb)
+    for verb in ("show", "pause", "resume", "run", "delete"):
+        record(f"policy {verb}", "p")
+    for verb in ("show", "delete"):
+        record(f"repository {verb}", "r")
 
 
 def observe(directory):
@@ -432,13 +444,12 @@ def observe(directory):
         publish(session, "w")
         record("volume delete", "w")
         session.seen += fields("json failure: ", session.ask("volume show", "w")[0])
-        if not IS_FIRST_RELEASE:
-            use_snapshots_and_backups(session)
-            administer(session)
-            use_a_gateway(session, metaserver["address"])
-            use_a_share(session)
-        if hasattr(curve_py.client, "Mirrors"):
-            use_additions_of_0_3(session)
+        use_snapshots_and_backups(session)
+        administer(session)
+        use_a_gateway(session, metaserver["address"])
+        use_a_share(session)
+        use_a_mirror(session)
+        use_a_policy(session)
     finally:
         record("down")
     return session.seen
@@ -446,9 +457,7 @@ def observe(directory):
 
 def main(source):
     found = [*commands(typer.main.get_command(app), "curve"), *services(), *library()]
-    found += [*protocol(), *bench_report(), *chart(source)]
-    if not IS_FIRST_RELEASE:
-        found += [*rest_api(), *declared_names(source)]
+    found += [*protocol(), *bench_report(), *chart(source), *rest_api(), *declared_names(source)]
     with tempfile.TemporaryDirectory(prefix="curve-surface-") as directory:
         found += observe(Path(directory))
     surface = {}

@@ -1,22 +1,13 @@
-"""The imports that any release has documented keep working, and load only the half in use."""
+"""The library loads only the half in use, and has the modules that a rolling upgrade needs."""
 
 import subprocess
 import sys
 from importlib import import_module
-from pathlib import Path
 
 import pytest
 
 from curve_py import client
 
-RELEASED = Path(__file__).parents[2] / "cluster/released"
-DOCUMENTED = {
-    "curve_py.access.credential": ["Credential"],
-    "curve_py.backup.catalog": ["BackupCatalog"],
-    "curve_py.client.agent": ["AgentClient", "AsyncAgentClient"],
-    "curve_py.proto.meta_pb2": ["GetVolumeRequest"],
-    "curve_py.service.meta_client": ["MetaClient", "AsyncMetaClient"],
-}
 # Installed console scripts, running older metaservers and the recorder of releases name these.
 USED_BY_OLDER_PROGRAMS = {
     "curve_py.cli.main": ["main"],
@@ -28,21 +19,9 @@ USED_BY_OLDER_PROGRAMS = {
 }
 
 
-@pytest.mark.parametrize(("module", "names"), (DOCUMENTED | USED_BY_OLDER_PROGRAMS).items())
+@pytest.mark.parametrize(("module", "names"), USED_BY_OLDER_PROGRAMS.items())
 def test_a_released_module_has_its_names(module, names):
     assert set(names) <= vars(import_module(module)).keys()
-
-
-@pytest.mark.parametrize(("kind", "module"), [("library", "client"), ("error", "errors")])
-def test_the_classes_of_all_releases_are_there(kind, module):
-    names = {
-        name
-        for surface in RELEASED.glob("surface-*.txt")
-        for line in surface.read_text().splitlines()
-        if line.startswith(f"{kind} ") and (name := line.split()[1]).isidentifier()
-    }
-    assert len(names) > 10
-    assert {getattr(import_module(f"curve_py.{module}"), name).__name__ for name in names} == names
 
 
 def test_the_library_has_exactly_the_classes_that_it_lists():
