@@ -317,7 +317,7 @@ class NativeStore(Protocol):
         ...
 
     def change_members(self, copyset: int, change: str, store_id: bytes, voters_min: int) -> int:
-        """`change`: add_learner, promote, remove, prefer. Ticket, then MembersDone."""
+        """`change`: add_learner, promote, remove, evict, prefer. Ticket, then MembersDone."""
         ...
 
     def remove_replica(self, copyset: int, config_index: int, leader_term: int) -> int:

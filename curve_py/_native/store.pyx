@@ -287,7 +287,7 @@ cdef extern from "curve_py/_native/store_glue.h" namespace "curve::glue" nogil:
 
 _ROLES = ("follower", "candidate", "candidate", "leader")
 _ID_STEPS = {"retire": 1, "sweep": 2, "prune": 3}
-_CHANGES = {"add_learner": 0, "promote": 1, "remove": 2, "prefer": 3}
+_CHANGES = {"add_learner": 0, "promote": 1, "remove": 2, "prefer": 3, "evict": 4}
 _LAYER_STEPS = {"hold": 1, "cut": 2, "branch": 3, "flatten": 4, "load": 5}  # LayerStep
 _WRITE_OFF_STEPS = ("hold", "lead", "admit", "abandon", "lead_alone")
 _TRACE_STAGES = ("client", "network", "queue", "log", "follower", "commit", "answer", "total")  # TraceStage

@@ -251,7 +251,7 @@ class JoinCopysetsResponse(_message.Message):
     def __init__(self, copyset_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ChangeMembersRequest(_message.Message):
-    __slots__ = ("header", "store_id", "copyset_id", "add_learner", "promote", "remove", "prefer", "voters_min")
+    __slots__ = ("header", "store_id", "copyset_id", "add_learner", "promote", "remove", "prefer", "evict", "voters_min")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
     COPYSET_ID_FIELD_NUMBER: _ClassVar[int]
@@ -259,6 +259,7 @@ class ChangeMembersRequest(_message.Message):
     PROMOTE_FIELD_NUMBER: _ClassVar[int]
     REMOVE_FIELD_NUMBER: _ClassVar[int]
     PREFER_FIELD_NUMBER: _ClassVar[int]
+    EVICT_FIELD_NUMBER: _ClassVar[int]
     VOTERS_MIN_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     store_id: bytes
@@ -267,8 +268,9 @@ class ChangeMembersRequest(_message.Message):
     promote: bytes
     remove: bytes
     prefer: bytes
+    evict: bytes
     voters_min: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., copyset_id: _Optional[int] = ..., add_learner: _Optional[bytes] = ..., promote: _Optional[bytes] = ..., remove: _Optional[bytes] = ..., prefer: _Optional[bytes] = ..., voters_min: _Optional[int] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., copyset_id: _Optional[int] = ..., add_learner: _Optional[bytes] = ..., promote: _Optional[bytes] = ..., remove: _Optional[bytes] = ..., prefer: _Optional[bytes] = ..., evict: _Optional[bytes] = ..., voters_min: _Optional[int] = ...) -> None: ...
 
 class ChangeMembersResponse(_message.Message):
     __slots__ = ("applied", "leader_store_id", "busy", "config_index", "voters", "learners")

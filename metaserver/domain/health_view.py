@@ -54,8 +54,8 @@ class CopysetView:
     # Members that are up, and that neither hear the leader nor are heard by it.
     apart: frozenset[bytes] = frozenset()
     contradicted: bool = False  # R19: a replica has stopped, and may be the only one with some data
-    # R11: members that may have the last copy of a sector, which the others cannot read.
-    awaited: frozenset[bytes] = frozenset()
+    # R21: members that no move may drop, because they may have the last copy of a sector.
+    kept: frozenset[bytes] = frozenset()
 
 
 NO_STORE = StoreView(StoreState.UNKNOWN)

@@ -16,7 +16,7 @@ from itertools import permutations
 
 from curve_py.rules.space import domain_at
 from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
-from metaserver.features.pools.records import Copyset, FailureDomain
+from metaserver.features.pools.records import Copyset, FailureDomain, Pool
 
 _Domain = tuple[str, ...]
 _Rank = tuple[float, float, int]  # load for its capacity, a random number, position
@@ -41,6 +41,27 @@ class Sharing:
 
 def domain_of(chunkserver: Chunkserver, level: FailureDomain) -> _Domain:
     return domain_at(chunkserver, level)
+
+
+def crowding(voters: Iterable[Chunkserver], level: FailureDomain) -> list[int]:
+    """How many voters are in each domain that has several, the most first. Less is better."""
+    counts = Counter(domain_of(each, level) for each in voters if not each.is_removed)
+    return sorted((count for count in counts.values() if count > 1), reverse=True)
+
+
+def closed_domains(pool: Pool, replicas: Sequence[Chunkserver], source: bytes) -> set[_Domain]:
+    """The one rule for the target of a move (R26): the domains in which it may not get a vote.
+
+    `source` is the replica that leaves afterwards, if any. Both vote for a moment, so they share a
+    domain only if they are no majority then. A pool of one or two has no such promise, and could
+    otherwise replace no disk. A removed store never votes again.
+    """
+    are_a_majority = len(replicas) == 2 < pool.replica_count
+    return {
+        domain_of(each, pool.failure_domain)
+        for each in replicas
+        if not each.is_removed and (each.store_id != source or are_a_majority)
+    }
 
 
 def choose_domain(

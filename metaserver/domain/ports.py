@@ -230,6 +230,7 @@ class MemberChange(StrEnum):
     ADD_LEARNER = "add_learner"
     PROMOTE = "promote"
     REMOVE = "remove"
+    EVICT = "evict"  # removes a voter that keeps up, also while another one does not
     PREFER = "prefer"
 
 

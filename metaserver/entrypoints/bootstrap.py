@@ -299,7 +299,9 @@ def assemble(
         CloneCalls(*base, clones, shares, notes),
         MirrorCalls(*base, sightings, taker, shares),
         MirrorStepCalls(*base, sightings, taker, health),
-        ChunkserverCalls(*base, marks, foreign_stores, maintenance, inspections, hear),
+        ChunkserverCalls(
+            *base, marks, foreign_stores, maintenance, inspections, hear, pools.narrow
+        ),
         PoolCalls(*base, pools, Headroom(replicator, gateway, health)),
         ReplicaCalls(*base, journal, workers),
         LossCalls(*base, write_offs),

@@ -213,6 +213,14 @@ class Heard:
         heartbeat = self.heartbeats.get(store_id)
         return heartbeat.replicas.get(copyset_id) if heartbeat else None
 
+    def unreadable(self) -> Iterator[tuple[bytes, pb.UnreadableRange]]:
+        """With the store that reports each. Where a copyset has a leader, only its word counts."""
+        for store_id, heartbeat in self.heartbeats.items():
+            for each in heartbeat.report.unreadable:
+                leader = self.leader_of(each.copyset_id)
+                if leader is None or leader[1] == store_id:
+                    yield store_id, each
+
 
 class Health:
     """Emptied whenever this node begins to lead, but for what is replicated of silences."""

@@ -1,9 +1,9 @@
-"""The one rule for the question "does this discard acknowledged data?" (R21).
+"""The one rule for the question "may these replicas go?" (R21): `Evidence.verdict`.
 
-An acknowledged write may be on no more than a majority of a copyset's voters. Going on without some
-replicas may therefore lose it exactly if those replicas are a majority. The removal of a lost
-chunkserver, the admission of a reverted one, a forced reconfiguration and `curve health` all ask
-here. Pure; with frozen tables and heartbeats, any thread may use it.
+An acknowledged write may be on no more than a majority of a copyset's voters, and a sector that
+the others cannot read may be on any one member. Moves, the clean-up of strays, the removal of a
+chunkserver, a forced reconfiguration and `curve health` all ask here. Pure; with frozen tables and
+heartbeats, any thread may use it.
 """
 
 from __future__ import annotations
@@ -33,6 +33,14 @@ class Standing(Enum):
     FILLING = auto()
     DAMAGED = auto()  # it votes, but may have lost writes (R3, R19)
     GONE = auto()  # its store was removed, or reverted to a time before the replica
+
+
+class Verdict(Enum):
+    """What it takes to give some replicas up."""
+
+    FREE = auto()  # nothing: Curve may do it by itself
+    ORDER = auto()  # an operator's command: no known data is lost, but copies of it are
+    CONSENT = auto()  # `--accept-loss`: they may have the only copy of acknowledged data
 
 
 @dataclass(frozen=True)
@@ -89,16 +97,35 @@ class Evidence:
         return [
             copyset_id
             for copyset_id, copyset in self.tables.copysets.items()
-            if self.depends_on(copyset, store_ids)
+            if self.verdict(copyset, store_ids) is Verdict.CONSENT
         ]
 
-    def depends_on(self, copyset: Copyset, store_ids: Set[bytes]) -> bool:
-        if not store_ids.isdisjoint(self.contradicted.get(copyset.copyset_id, ())):
-            return True
+    def verdict(
+        self, copyset: Copyset, store_ids: Set[bytes], *, keeps_writes: bool = False
+    ) -> Verdict:
+        """The rule. The stores may be voters, learners or no members any more.
+
+        `keeps_writes`: the step itself keeps a majority with every write, and deletes no other
+        history. That is so whenever the copyset's leader commits the removal.
+        """
+        if not store_ids.isdisjoint(self._awaited.get(copyset.copyset_id, ())):
+            return Verdict.CONSENT
+        if keeps_writes:
+            return Verdict.FREE
+        if any(self._has_forked(store_id, copyset.copyset_id) for store_id in store_ids):
+            return Verdict.CONSENT
         if store_ids.isdisjoint(self.members(copyset)):
-            return False
+            return Verdict.FREE
         is_led_by_another = self.leader_of(copyset) not in (None, *store_ids)
-        return not (is_led_by_another or self.has_all_writes(copyset, store_ids))
+        if not (is_led_by_another or self.has_all_writes(copyset, store_ids)):
+            return Verdict.CONSENT
+        # A backfill overwrites in place, so its target still has most sectors.
+        with_content = self.members(copyset, Standing.WHOLE, Standing.DAMAGED, Standing.FILLING)
+        return Verdict.FREE if store_ids.isdisjoint(with_content) else Verdict.ORDER
+
+    def holds(self, copyset: Copyset, store_ids: Set[bytes]) -> bool:
+        """Whether the rule stops even a step that keeps every write, such as a move."""
+        return self.verdict(copyset, store_ids, keeps_writes=True) is not Verdict.FREE
 
     def leader_of(self, copyset: Copyset) -> bytes | None:
         leader = self.heard.leader_of(copyset.copyset_id)
@@ -115,7 +142,7 @@ class Evidence:
 
     def can_go_on(self, copyset: Copyset) -> bool:
         """A forced reconfiguration would lose nothing, as when one of two replicas is left."""
-        if copyset.copyset_id in self.contradicted:
+        if copyset.copyset_id in self.contradicted or self.holds(copyset, self.members(copyset)):
             return False
         if self.starved_leader(copyset):  # it has every committed entry, unless it was deposed
             return not self.is_endangered(copyset)
@@ -138,12 +165,11 @@ class Evidence:
         )
         return leader if is_starved else None
 
-    def would_drop_a_copy(self, copyset: Copyset) -> bool:
-        """Its log is blocked, and its leader could go on only without a voter that has content."""
-        report = self.blocked_report(copyset, 1)
-        return report is not None and not self.members(
-            copyset, Standing.WHOLE, Standing.DAMAGED
-        ).isdisjoint(each.store_id for each in report.peers if each.role == pb.MEMBER_ROLE_VOTER)
+    def can_go_on_unasked(self, copyset: Copyset) -> bool:
+        """Its forced reconfiguration needs no operator. A leader would go on alone."""
+        leader = self.leader_of(copyset)
+        others = self.members(copyset) - {leader} if leader else set()
+        return self.can_go_on(copyset) and self.verdict(copyset, others) is Verdict.FREE
 
     def is_led_unforced(self, copyset: Copyset) -> bool:
         """It has a leader that needs no forced reconfiguration, and does not come from one."""
@@ -181,16 +207,32 @@ class Evidence:
         found: dict[int, set[bytes]] = {}
         for store_id, heartbeat in self.heard.heartbeats.items():
             for copyset_id, report in heartbeat.replicas.items():
-                if report.contradicted and not self._is_given_up(store_id, report):
+                if report.contradicted and self._has_forked(store_id, copyset_id):
                     found.setdefault(copyset_id, set()).add(store_id)
         return found
 
-    def _is_given_up(self, store_id: bytes, report: pb.ReplicaReport) -> bool:
-        copyset = self.tables.copysets.get(report.copyset_id)
-        term, _ = self.heard.leaders.get(report.copyset_id, (0, b""))
-        return copyset is None or (
-            store_id not in copyset.replicas and term >= report.term + FORCED_TERMS
-        )
+    def _has_forked(self, store_id: bytes, copyset_id: int) -> bool:
+        report = self.heard.report_of(store_id, copyset_id)
+        copyset = self.tables.copysets.get(copyset_id)
+        if report is None or not report.contradicted or copyset is None:
+            return False
+        term, _ = self.heard.leaders.get(copyset_id, (0, b""))
+        return store_id in copyset.replicas or term < report.term + FORCED_TERMS
+
+    @cached_property
+    def _awaited(self) -> dict[int, set[bytes]]:
+        """By copyset: the replicas that may have a sector which the others cannot read (R11)."""
+        found: dict[int, set[bytes]] = {}
+        stores = self.tables.chunkservers
+        for reporter, each in self.heard.unreadable():
+            copyset = self.tables.copysets.get(each.copyset_id)
+            if copyset and reporter in self.members(copyset):
+                found.setdefault(each.copyset_id, set()).update(
+                    store_id
+                    for store_id in each.awaited_store_ids
+                    if store_id in stores and self.standing(copyset, store_id) is not Standing.GONE
+                )
+        return found
 
     def _electorates(self, copyset: Copyset) -> Iterator[frozenset[bytes]]:
         """During a move, only the copyset itself knows which of these are its voters."""

@@ -23,11 +23,10 @@ def _reported(
     state: MetaState, health: Health
 ) -> Iterator[tuple[Volume, common_pb2.UnreadableRange]]:
     heard = health.live()
-    for store_id, heartbeat in heard.heartbeats.items():
-        if heartbeat.report.unreadable and heard.state_of(store_id) is StoreState.UP:
-            for each in heartbeat.report.unreadable:
-                if volume := state.volumes.get(each.volume_id):
-                    yield volume, each
+    for store_id, each in heard.unreadable():
+        volume = state.volumes.get(each.volume_id)
+        if volume and heard.state_of(store_id) is StoreState.UP:
+            yield volume, each
 
 
 def _head_id(volume: Volume) -> int:

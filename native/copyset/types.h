@@ -214,7 +214,7 @@ struct UnreadableRange {
 struct UnreadableStatus {
   uint64_t sectors = 0;
   bool has_untracked = false;           // since the start, a failed repair is missing from that
-  std::vector<UnreadableRange> ranges;  // some of them, in copysets that this store leads
+  std::vector<UnreadableRange> ranges;  // some, in copysets that no other store leads
 };
 
 struct ServerStatus {
@@ -344,7 +344,8 @@ struct CopysetDescription {
 };
 
 // One change of a copyset's members, or of its preferred leader.
-enum class MemberChange : uint8_t { kAddLearner, kPromote, kRemove, kPrefer };
+// kEvict is kRemove, but also removes a voter that keeps up while another one does not.
+enum class MemberChange : uint8_t { kAddLearner, kPromote, kRemove, kPrefer, kEvict };
 struct MemberOrder {
   CopysetId copyset = 0;
   MemberChange change = MemberChange::kAddLearner;

@@ -79,3 +79,40 @@ def test_a_pool_that_was_promised_zones_shows_a_shared_zone(running):
         "4 of 4 copysets have two or more replicas in one zone (z1), and depend on it. "
         "Add a chunkserver in 1 more zone, then wait while the replicas move apart by themselves."
     )
+
+
+def test_a_dead_server_is_rebuilt_on_another_ones_disk_only_by_command(running):
+    running.describe(1, 4)
+    running.configure("metaserver-1", gone_after_seconds=6)
+    start(running, 4, **{f"chunkserver_{n}": ("z", at) for n, at in enumerate("aabc", 1)})
+
+    def servers():
+        server_of = {c.store_id: c.server for c in cluster.chunkservers()}
+        found = ([server_of[r.store_id] for r in c.replicas] for c in cluster.copysets())
+        return {"".join(sorted(each)) for each in found}
+
+    def stalls():
+        return [each for each in cluster.health().findings if "other than a and b" in each.message]
+
+    with running.connect() as cluster:
+        cluster.delete_pool("default")
+        cluster.create_pool(replica_count=4, copyset_count=4)
+        cluster.volumes().create("v", 64 * MIB)
+        content = os.urandom(MIB)
+        with cluster.volumes().open("v") as volume:
+            volume.write(0, content)
+            running.crash("chunkserver-4")
+            eventually(lambda: any(each.state == "gone" for each in cluster.chunkservers()))
+            refused = running.run("pool", "create", "weak", json=False)
+            assert "3 replicas need as many different servers" in refused.stderr
+
+            # The voter that goes is a healthy one, because the others would be a majority.
+            cluster.update_pool("default", replica_count=3, failure_domain="server")
+            eventually(servers, holds=lambda found: found == {"abc"})
+            (stall,) = eventually(stalls)
+            assert "a chunkserver in a server other than a and b" in stall.remedy
+            assert (servers(), cluster.status().copysets_degraded) == ({"abc"}, 4)
+
+            running.curve(*stall.remedies[-1].steps[0].argv[1:])
+            eventually(servers, holds=lambda found: found == {"aab"})
+            assert volume.read(0, MIB) == content

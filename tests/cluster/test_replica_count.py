@@ -51,6 +51,7 @@ def test_what_weakens_a_pool_needs_consent(running):
     assert "different servers" in refusal(running, *update, "--replicas", "4")
     assert "only 2 would be left" in refusal(running, "chunkserver", "drain", "c")
     running.curve("chunkserver", "drain", "c", "--accept-risk")
+    assert running.curve("pool", "show", "default")["pool"]["failure_domain"] == "chunkserver"
     running.curve("chunkserver", "undrain", "c")
     running.curve(*update, "--replicas", "1", "--accept-risk")
     reach(running, 1)

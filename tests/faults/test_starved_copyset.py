@@ -82,12 +82,11 @@ def test_a_copyset_goes_on_without_a_lost_and_a_full_store(
             assert cluster.status().deletions_pending
 
             servers.curve("chunkserver", "remove", "--lost", dead.store_id)
-            if is_whole:
-                eventually(lambda: cluster.recover_copysets(), seconds=120)
-                (found,) = (each for each in cluster.health().findings if each.code == "pool_full")
-                assert "curve copyset recover" in found.remedy, cluster.copysets()
-                done = servers.curve(*found.remedies[-1].steps[0].argv[1:])
-                assert (done["recovered"], done["volumes"]) == (1, [])
+            eventually(lambda: cluster.recover_copysets(), seconds=120)
+            (found,) = (each for each in cluster.health().findings if each.code == "pool_full")
+            assert "curve copyset recover" in found.remedy, cluster.copysets()
+            done = servers.curve(*found.remedies[-1].steps[0].argv[1:])
+            assert (done["recovered"], done["volumes"]) == (1, [])
             eventually(lambda: not cluster.status().deletions_pending, seconds=120)
             for number in range(KEPT_MIB):
                 assert kept.read(number * MIB, MIB) == content(number)

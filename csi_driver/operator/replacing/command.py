@@ -37,18 +37,25 @@ class Replacement:
             raise NotFoundError(
                 f"The node {node} has no data of this cluster.", "See: kubectl get pods -o wide"
             )
+        must_share = not in_place and self._lacks_room(node, places)
         if in_place:
             self._check_is_in(node)
             _check_are_down(stores)
             places = [each for each in places if self._has_lost_its_data(each)]
         else:
             self._check_is_out(node)
-            if not accept_risk:
-                self._check_room(node, places)
+            if must_share and not accept_risk:
+                raise ConflictError(
+                    f"No node is free for the stores of {node}, so two replicas would share one.",
+                    "Add a node, and repeat the command. If the node returns with a new disk, give "
+                    "--in-place. To share a node, give --accept-risk.",
+                )
         stores = [store for store in stores if store.life != "removed"]  # by an earlier run
         retiring.check_dispensable(self.cluster, [store.store_id for store in stores])
         for place in (each for each in places if each.is_metaserver):
             self.successors.check_majority_without(place)
+        if must_share:
+            self._let_replicas_share(node)
         for store in stores:
             self.cluster.remove_chunkserver(store.store_id, lost=True)
         for place in places:
@@ -82,21 +89,27 @@ class Replacement:
         is_settled = old.state == "voter" and successor in (None, old.node_id)
         return successor == successor_of(place) or (is_settled and not old.is_up)
 
-    def _check_room(self, node: str, places: Sequence[Place]) -> None:
+    def _other_nodes(self, node: str) -> set[str]:
+        return {s.server for s in self.cluster.chunkservers() if s.life != "removed"} - {node}
+
+    def _lacks_room(self, node: str, places: Sequence[Place]) -> bool:
         """The scheduler prefers a node without a store. If none fits at all, the Pod waits."""
-        stores = self.cluster.chunkservers()
-        taken = {store.server for store in stores if store.life != "removed"} - {node}
+        taken = self._other_nodes(node)
         if len(taken) >= max((pool.replica_count for pool in self.cluster.pools()), default=0):
-            return
+            return False
         nodes = self.release.nodes()
-        for spec in self._specs(places):
-            fitting = {name for name, each in nodes.items() if admits(each, spec)}
-            if fitting and fitting <= taken:
-                raise ConflictError(
-                    f"No node is free for the stores of {node}, so two replicas would share one.",
-                    "Add a node, and repeat the command. If the node returns with a new disk, give "
-                    "--in-place. To share a node, give --accept-risk.",
-                )
+        return any(
+            (fitting := {name for name, each in nodes.items() if admits(each, spec)})
+            and fitting <= taken
+            for spec in self._specs(places)
+        )
+
+    def _let_replicas_share(self, node: str) -> None:
+        """The metaservers rebuild nothing on a shared node while a pool forbids that (R26)."""
+        count = len(self._other_nodes(node))
+        for pool in self.cluster.pools():
+            if pool.replica_count > count and pool.failure_domain != "chunkserver":
+                self.cluster.update_pool(pool.name, failure_domain="chunkserver", accept_risk=True)
 
     def _specs(self, places: Sequence[Place]) -> list[PodSpec]:
         """Of the chunkservers' Pods, except those that wait for a free node (auto_stores.py)."""

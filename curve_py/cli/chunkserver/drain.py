@@ -22,7 +22,7 @@ def run(
 ) -> None:
     """Empty a chunkserver: its replicas move to others, one by one, at full replication.
 
-    It is refused if two replicas of a copyset would then share a failure domain.
+    If a pool would lack a failure domain, it needs --accept-risk, which narrows that pool's.
     """
     output = Output(json)
     directory = ClusterDirectory(dir)

@@ -37,10 +37,7 @@ def run(
     names = Names(directory)
     with Cluster.connect(directory.path) as cluster:
         found = find_chunkserver(cluster, directory, chunkserver)
-        is_given_up = accept_loss or (lost and found.state != "up")
-        loss = cluster.assess_loss(store_ids=[found.store_id]) if is_given_up else Loss(0)
-        if loss.copyset_count and not accept_loss:  # older metaservers would not refuse
-            raise loss.refusal([found.store_id])
+        loss = cluster.assess_loss(store_ids=[found.store_id]) if accept_loss else Loss(0)
         note_loss(output, loss)
         removed = cluster.remove_chunkserver(found.store_id, lost=lost, accept_loss=accept_loss)
         # After a change of disks a new store is at that address, and its process goes on.

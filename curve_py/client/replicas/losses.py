@@ -6,11 +6,9 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from curve_py.client.core.calls import Operation, Rpc
-from curve_py.client.replicas import operations as replica_operations
-from curve_py.errors import ConflictError, UnsupportedError
+from curve_py.errors import ConflictError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.chunkservers import store_id_bytes
-from curve_py.records.replicas import CopysetInfo
 
 _NAMES_IN_ERROR_MAX = 5
 
@@ -71,15 +69,4 @@ def assess(store_ids: Collection[str], copyset_ids: Sequence[int]) -> Operation[
     request = pb.AssessLossRequest(
         store_ids=map(store_id_bytes, store_ids), copyset_ids=copyset_ids
     )
-    try:
-        return loss_of((yield Rpc("AssessLoss", request)))
-    except UnsupportedError:  # metaservers before version 0.4.0 have no rule of their own
-        copysets = yield from replica_operations.copysets(0)
-        return Loss(len(copyset_ids) + sum(_loses_majority(each, store_ids) for each in copysets))
-
-
-def _loses_majority(copyset: CopysetInfo, store_ids: Collection[str]) -> bool:
-    voters = [each for each in copyset.replicas if each.role != "learner"]
-    others = [each for each in voters if each.store_id not in store_ids]
-    whole = sum(each.state == "up" and each.role in ("leader", "follower") for each in others)
-    return len(others) < len(voters) and 2 * whole <= len(voters)
+    return loss_of((yield Rpc("AssessLoss", request)))

@@ -5,16 +5,29 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import Finding, finding
-from curve_py.rules.health.remedies import Action, Remedy, do, investigate, otherwise, step, wait
+from curve_py.rules.health.remedies import (
+    Action,
+    Remedy,
+    do,
+    if_decided,
+    investigate,
+    otherwise,
+    run,
+    step,
+    wait,
+)
 from curve_py.rules.health.space import more_capacity
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import copysets_of, some
+from curve_py.rules.space import domain_at
 from curve_py.types import copyset_text
 
 _STALLED_SECONDS = 300
 # The scheduler's notes are sentences in every version. These endings say that a target is missing.
 _NEEDS_TARGET = re.compile(r"(add (one|a disk|chunkservers|or start one)|could take one)\.$")
+_NEEDS_DOMAIN = re.compile(r"pool '(.+)' needs a chunkserver (.*in a (zone|server) other than .+):")
 _NEEDS_SPACE = re.compile("no other has room|would stay below")
 
 
@@ -61,9 +74,31 @@ def _unblocking(note: str, survey: Survey) -> list[Remedy]:
     add = step(Action.ADD_CHUNKSERVER, "that can take the replicas")
     if _NEEDS_SPACE.search(note):
         add = more_capacity(survey)
+    last = []
+    if found := _NEEDS_DOMAIN.search(note):
+        name, where, level = found.groups()
+        add = step(Action.ADD_CHUNKSERVER, where, name)
+        last = _accepting_less(name, level, survey)
     if len(survey.stores_up) == len(survey.stores):
-        return [do(add)]
-    return [do(wait("until the chunkservers that other findings name are back")), otherwise(add)]
+        return [do(add), *last]
+    back = do(wait("until the chunkservers that other findings name are back"))
+    return [back, otherwise(add), *last]
+
+
+def _accepting_less(name: str, level: str, survey: Survey) -> list[Remedy]:
+    """The widest narrower failure domain with which the pool can be rebuilt, if there is one."""
+    for pool in (each for each in survey.status.pools if each.name == name):
+        stores = [
+            each
+            for each in survey.stores_up
+            if each.life == pb.CHUNKSERVER_LIFE_IN_SERVICE
+            and pool.settings.disk_class in ("", each.disk_class)
+        ]
+        for narrower in ("server", "chunkserver")[level == "server" :]:
+            if len({domain_at(each, narrower) for each in stores}) >= pool.replica_count:
+                update = run("pool update", name, "--failure-domain", narrower, "--accept-risk")
+                return [if_decided(f"the loss of one {level} may lose writes", update)]
+    return []
 
 
 def _recovery(survey: Survey) -> Iterator[Finding]:

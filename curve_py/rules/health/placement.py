@@ -46,8 +46,8 @@ def placement_remedy(pool: pb.Pool) -> Remedy:
     else:
         return do(
             wait(
-                "while the replicas move apart by themselves, which needs all chunkservers up and "
-                "free space on the others; see `curve task list`"
+                "while the replicas move apart by themselves, which needs their chunkservers up "
+                "and free space on the others; see `curve task list`"
             )
         )
     plural = "s" if missing > 1 else ""

@@ -144,8 +144,6 @@ def _blocked(pool: pb.Pool, blocked: pb.LossSummary.BlockedCopysets, survey: Sur
         names = some([called(each) for each in silent])
         ends.append(f"{names} returns")
         remedies.append(do(*(step(Action.START, names, store_id(each)) for each in silent)))
-    elif not (blocked.needs_order or blocked.needs_feature):
-        remedies.append(do(wait("a minute, until they go on without the unfinished replicas")))
     ends.append(
         "they go on with their leaders alone"
         + (", which needs the removal of the absent chunkserver" if silent else "")

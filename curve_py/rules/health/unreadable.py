@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import Finding, finding
-from curve_py.rules.health.remedies import Remedy, do, investigate, otherwise, wait
+from curve_py.rules.health.remedies import Remedy, do, if_decided, investigate, otherwise, wait
 from curve_py.rules.health.wording import called, some
 
 
@@ -30,6 +30,7 @@ def unreadable_findings(status: pb.ClusterStatus) -> Iterator[Finding]:
             each.name,
             f"No replica has supplied these {sectors}. Reads of them wait for {cause}.",
             do(wait("until all their replicas are up and have caught up")),
+            if_decided("their content is not needed", *_healing(each).steps),
             otherwise(investigate("see 'Lost sectors' in docs/guides/failures.md")),
         )
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -72,6 +72,7 @@ class ChunkserverCalls(Calls):
     _maintenance: Maintenance
     _inspections: Inspections
     _hear_for_restore: Callable[[bytes, Chunkserver], None]
+    _narrow_pools: Callable[[Chunkserver], Awaitable[None]]
 
     @rpc(SERVERS)
     async def RegisterChunkserver(
@@ -219,11 +220,16 @@ class ChunkserverCalls(Calls):
             state = await self._replicator.read_barrier()
             known = state.chunkservers.get(request.store_id)
             if known and (risk := drain_risk(state, known)):
-                remedy = "Add a chunkserver there or elsewhere first, or give --accept-risk."
+                remedy = (
+                    "Add a chunkserver there or elsewhere first, or give --accept-risk, which "
+                    "narrows the pool's failure domain until you widen it again."
+                )
                 raise ConflictError(risk, remedy)
         result = await self._meta.change(
             DrainChunkserver(request_id_of(request.header), request.store_id, not request.undrain)
         )
+        if request.accept_risk and not request.undrain:
+            await self._narrow_pools(result)
         assigned = count_assigned(self._state)
         return chunkserver_message(self._meta.health, result, assigned[result.store_id])
 

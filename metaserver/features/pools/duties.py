@@ -21,17 +21,31 @@ from curve_py.types import COPYSETS_MAX
 from metaserver.domain.disks import count_disks, on_found_disks
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.log_version import LOG_0_2, declared_version
-from metaserver.domain.placement import ImpossiblePlacementError, Placement, place
+from metaserver.domain.placement import ImpossiblePlacementError, Placement, count_domains, place
 from metaserver.domain.ports import ChunkserverGateway, Genesis, UnreachableError
 from metaserver.domain.state import MetaState
+from metaserver.features.chunkservers.commands.lives import domains_after_drain
 from metaserver.features.chunkservers.foreign_stores import ForeignStores, foreign_error
 from metaserver.features.chunkservers.peers import Peers
 from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
-from metaserver.features.pools.commands import CLASS_REMEDY, ConfirmFormed, CreatePool, GrowPool
+from metaserver.features.pools.commands import (
+    CLASS_REMEDY,
+    ConfirmFormed,
+    CreatePool,
+    GrowPool,
+    UpdatePool,
+)
 from metaserver.features.pools.growth import advised_count, growth_of, implied_growth, neighbours
 from metaserver.features.pools.locality import default_locality, require_locality
 from metaserver.features.pools.protection import check_replica_count
-from metaserver.features.pools.records import FailureDomain, Growth, Locality, Pool, PoolSettings
+from metaserver.features.pools.records import (
+    NO_SETTINGS,
+    FailureDomain,
+    Growth,
+    Locality,
+    Pool,
+    PoolSettings,
+)
 from metaserver.service.metaserver import Metaserver
 from metaserver.service.passes import Pace, every, on_change, repeat, soon
 from metaserver.service.replicator import Replicator
@@ -240,6 +254,15 @@ class Pools:
         )
         return max(count, pool.copyset_count)
 
+    async def narrow(self, drained: Chunkserver) -> None:
+        """Records that an operator has accepted the risk of this drain. No replica could leave the
+        store otherwise, because the failure domain is a rule (R26).
+        """
+        reason = f"The risk of draining chunkserver {drained.data_address} was accepted."
+        for pool, _, level in list(domains_after_drain(self._replicator.state, drained)):
+            command = UpdatePool(b"", pool.name, NO_SETTINGS, (), failure_domain=level.value)
+            await self._meta.settle(partial(self._replicator.submit, command, reason))
+
     # --- Placement ------------------------------------------------------------------------------
 
     async def _place(
@@ -256,6 +279,8 @@ class Pools:
         found = self._health.found_disks()
         if count_disks(known := [*on_found_disks(up, found).values()], found) >= replica_count:
             up = known
+        if domain is None:  # a host that is down for a moment must not weaken a pool for good
+            domain = _promised_domain(state, settings, replica_count)
         try:
             return await asyncio.to_thread(
                 place, up, count, replica_count, domain, secrets.randbits(63), held
@@ -299,6 +324,13 @@ class Pools:
             unknown = heartbeat.replicas.keys() - state.copysets.keys() if heartbeat else ()
             if any(copyset_id >> 32 not in state.deleted_pools for copyset_id in unknown):
                 raise foreign_error(chunkserver.data_address)
+
+
+def _promised_domain(state: MetaState, settings: PoolSettings, count: int) -> FailureDomain | None:
+    """The widest that the chunkservers in service allow, if that is a zone or a server."""
+    disks = [each for each in state.chunkservers.values() if settings.accepts(each)]
+    levels = FailureDomain.ZONE, FailureDomain.SERVER
+    return next((level for level in levels if count_domains(disks, level) >= count), None)
 
 
 def _check_count(count: int) -> None:

@@ -17,6 +17,7 @@ from metaserver.domain.tables import Tables
 from metaserver.features.pools.records import Copyset
 from metaserver.features.replicas.records import MoveStep
 from metaserver.service.health import TARGET_PATIENCE_SECONDS, Heard, Heartbeat
+from metaserver.service.losses import Evidence
 
 # A member of copysets only where its data was lost, or a pool was being made while it went.
 _REMOVED = StoreView(StoreState.GONE, "was removed")
@@ -42,7 +43,7 @@ def assess(
         store_id: _REMOVED if chunkserver.is_removed else _store_view(tables, heard, store_id)
         for store_id, chunkserver in tables.chunkservers.items()
     }
-    copysets = _CopysetViews(tables.copysets, heard, stores)
+    copysets = _CopysetViews(tables, heard, stores)
     filled = {
         move.copyset_id: _bytes_there(heard, move.target, move.copyset_id)
         for move in tables.moves.values()
@@ -59,18 +60,16 @@ def assess(
 class _CopysetViews(Mapping[int, CopysetView]):
     """Each is made when it is asked for."""
 
-    def __init__(
-        self, copysets: Mapping[int, Copyset], heard: Heard, stores: Mapping[bytes, StoreView]
-    ) -> None:
-        self._copysets = copysets
-        self._heard = heard
+    def __init__(self, tables: Tables, heard: Heard, stores: Mapping[bytes, StoreView]) -> None:
+        self._copysets = tables.copysets
+        self._evidence = Evidence(tables, heard, {})
         self._up = frozenset(s for s, view in stores.items() if view.state is StoreState.UP)
         self._made: dict[int, CopysetView] = {}
 
     def __getitem__(self, copyset_id: int) -> CopysetView:
         view = self._made.get(copyset_id)
         if view is None:
-            view = _copyset_view(self._heard, self._copysets[copyset_id], self._up)
+            view = _copyset_view(self._evidence, self._copysets[copyset_id], self._up)
             self._made[copyset_id] = view
         return view
 
@@ -155,7 +154,8 @@ def _returning_bytes(tables: Tables, heartbeat: Heartbeat, store_id: bytes) -> i
     )
 
 
-def _copyset_view(heard: Heard, copyset: Copyset, up: frozenset[bytes]) -> CopysetView:
+def _copyset_view(evidence: Evidence, copyset: Copyset, up: frozenset[bytes]) -> CopysetView:
+    heard = evidence.heard
     known = heard.leader_of(copyset.copyset_id)
     leader = known[1] if known else None
     healthy, apart = [], []
@@ -173,12 +173,11 @@ def _copyset_view(heard: Heard, copyset: Copyset, up: frozenset[bytes]) -> Copys
         elif report.role != pb.REPLICA_ROLE_SYNCING and not report.damaged:
             healthy.append(store_id)
     unheard = None if known else heard.unheard_leader_of(copyset)
-    ranges = heard.heartbeats[leader].report.unreadable if leader else ()
-    awaited = frozenset(
-        s for r in ranges if r.copyset_id == copyset.copyset_id for s in r.awaited_store_ids
-    )
+    move = evidence.tables.moves.get(copyset.copyset_id)
+    members = (*copyset.replicas, move.target) if move else copyset.replicas
+    kept = frozenset(store_id for store_id in members if evidence.holds(copyset, {store_id}))
     return CopysetView(
-        leader, frozenset(healthy), size, unheard, frozenset(apart), contradicted, awaited
+        leader, frozenset(healthy), size, unheard, frozenset(apart), contradicted, kept
     )
 
 
@@ -214,7 +213,7 @@ def find_leftovers(tables: Tables, heard: Heard) -> list[Leftover]:
     A replica that may be a member by a later configuration refuses to go: an old report does no
     harm. R1: the replicas of a pool go only if its deletion is recorded, not if it is unknown.
     """
-    found = []
+    found, evidence = [], Evidence(tables, heard, {})
     for store_id, heartbeat in _up(tables, heard):
         for copyset_id in heartbeat.replicas.keys() - tables.held[store_id].keys():
             move = tables.moves.get(copyset_id)
@@ -223,7 +222,7 @@ def find_leftovers(tables: Tables, heard: Heard) -> list[Leftover]:
             if copyset_id not in tables.copysets or (move is not None and store_id == move.target):
                 continue
             report = _settled_without(heard, copyset_id, store_id)
-            if report is not None:
+            if report is not None and not evidence.holds(tables.copysets[copyset_id], {store_id}):
                 found.append(Leftover(store_id, copyset_id, report.config_index, report.term))
     return found
 

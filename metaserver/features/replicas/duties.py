@@ -5,7 +5,7 @@ idempotent and every step is a command (docs/formats/metaserver-log.md), so that
 on where an old one stopped.
 Invariants: R1: the target joins without a vote before it is added; a source is removed only while
 as many voters remain as the copyset has replicas after the move; a target is in the table of
-clients before it is promoted.
+clients before it is promoted. R21 and R26 are asked again just before each order that they govern.
 Thread: the asyncio loop; passes run in a worker thread on shallow copies.
 """
 
@@ -42,7 +42,7 @@ from metaserver.features.replicas.assess import (
     is_same,
 )
 from metaserver.features.replicas.commands import AdvanceMove, CancelMove, ConfirmPreferred, EndMove
-from metaserver.features.replicas.departure import who_goes
+from metaserver.features.replicas.departure import lost_members, may_vote, who_goes
 from metaserver.features.replicas.fill_watch import FillWatch
 from metaserver.features.replicas.journal import Journal
 from metaserver.features.replicas.records import Move, MoveStep
@@ -50,6 +50,7 @@ from metaserver.features.replicas.scheduler.decisions import Limits, Plan, comma
 from metaserver.features.replicas.scheduler.locality import NO_DEMAND, Demand
 from metaserver.features.replicas.scheduler.planning import plan
 from metaserver.service.health import Health, Heard
+from metaserver.service.losses import Evidence
 from metaserver.service.passes import Pace, for_each, on_change, repeat
 from metaserver.service.replicator import Replicator
 
@@ -243,6 +244,10 @@ class Recovery:
                 )
             case MoveStep.FILL:
                 await self._keep_joined(move)
+                if not may_vote(move, self._state):
+                    why = "its target shares a failure domain with another replica"
+                    await self._replicator.submit(CancelMove(move.copyset_id, move.move_id, why))
+                    return True
                 source = self._who_goes(move)
                 if source is None:
                     return False
@@ -286,10 +291,25 @@ class Recovery:
     async def _release(self, move: Move) -> bool:
         """Who is to leave goes, after it has handed over. True once that is committed."""
         copyset = self._state.copysets[move.copyset_id]
+        if self._is_kept(copyset, move.leaving):
+            return False
         heir = self._heir(move)
         if copyset.preferred_leader == move.leaving:  # else it would take the leadership back
             await self._change(move.copyset_id, MemberChange.PREFER, heir)
-        return await self._change(move.copyset_id, MemberChange.REMOVE, move.leaving, heir)
+        # The leader would rather drop a lost voter, but it knows no failure domains (R26).
+        lost = lost_members(move, self._state, self._health)
+        votes = move.leaving in self._voters.get(move.copyset_id, ())
+        is_forced = lost and votes and move.leaving not in lost
+        change = MemberChange.EVICT if is_forced else MemberChange.REMOVE
+        return await self._change(move.copyset_id, change, move.leaving, heir)
+
+    def _is_kept(self, copyset: Copyset, store_id: bytes) -> bool:
+        if self._health.leader_of(copyset.copyset_id) is None:
+            return True  # until its leader has reported whom it awaits
+        if is_kept := Evidence.live(self._state, self._health).holds(copyset, {store_id}):
+            name = self._state.chunkservers[store_id].data_address
+            self._complain(copyset.copyset_id, f"{name} may have the last copy of some sectors")
+        return is_kept
 
     def _heir(self, move: Move) -> bytes:
         """Returns the replica that is to lead in place of the one that leaves."""
@@ -300,7 +320,7 @@ class Recovery:
 
     def _who_goes(self, move: Move) -> bytes | None:
         voters = self._voters.get(move.copyset_id, ())
-        goes = who_goes(move, self._state.copysets[move.copyset_id], self._health, voters)
+        goes = who_goes(move, self._state, self._health, voters)
         if goes is None:
             self._complain(move.copyset_id, "another replica is silent and may come back")
         return goes
@@ -308,11 +328,7 @@ class Recovery:
     async def _let_another_go(self, move: Move, goes: bytes) -> bool:
         """Whether that is so from now on."""
         self._reconsidered.add(move.copyset_id)
-        is_out = self._health.state_of(goes) is StoreState.UP
-        what = (
-            f"chunkserver {self._state.chunkservers[goes].data_address} "
-            f"{'was out already' if is_out else 'was lost'}"
-        )
+        what = self._why_instead(move, goes)
         step = AdvanceMove(
             move.copyset_id,
             move.move_id,
@@ -329,9 +345,17 @@ class Recovery:
         step = AdvanceMove(move.copyset_id, move.move_id, MoveStep.REMOVE)
         if source == move.source:
             return step
-        name = self._state.chunkservers[source].data_address
-        why = f"chunkserver {name} was lost while a replica was on its way because {move.why}"
+        what = self._why_instead(move, source)
+        why = f"{what} while a replica was on its way because {move.why}"
         return replace(step, source=source, why=why)
+
+    def _why_instead(self, move: Move, goes: bytes) -> str:
+        name = f"chunkserver {self._state.chunkservers[goes].data_address}"
+        if self._health.state_of(goes) is not StoreState.UP:
+            return f"{name} was lost"
+        if goes in self._voters.get(move.copyset_id, (goes,)):
+            return f"{name} shared a failure domain with another replica"
+        return f"{name} was out already"
 
     async def _end(self, move: Move) -> None:
         heartbeat = self._health.heartbeat(move.target)
@@ -369,6 +393,7 @@ class Recovery:
         If `subject` is None, the change is about the store that is asked.
         """
         copyset = self._state.copysets[copyset_id]
+        removes = change in (MemberChange.REMOVE, MemberChange.EVICT)
         last: UnreachableError | None = None
         known: set[bytes] = set()
         ask = self._whom_to_ask(copyset)
@@ -377,7 +402,7 @@ class Recovery:
             known.add(store_id)
             member = store_id if subject is None else subject
             try:
-                if change is MemberChange.REMOVE and store_id == subject:
+                if removes and store_id == subject:
                     outcome = await self._hand_over(store_id, copyset_id, heir)
                 else:
                     outcome = await self._ask(store_id, copyset_id, (change, member))
@@ -386,7 +411,7 @@ class Recovery:
                 self._health.note_order(store_id, answered=False)
                 continue
             answered = outcome.applied or outcome.busy
-            if answered and outcome.voters and (change is MemberChange.REMOVE or subject is None):
+            if answered and outcome.voters and (removes or subject is None):
                 self._voters[copyset_id] = outcome.voters
             if outcome.applied:
                 return True
@@ -543,7 +568,7 @@ class Recovery:
         for copyset_id in copyset_ids:
             leader = self._health.leader_of(copyset_id)
             known = copyset_id in state.moves or store_id in state.copysets[copyset_id].replicas
-            if leader is None or known:
+            if leader is None or known or self._is_kept(state.copysets[copyset_id], store_id):
                 continue
             try:
                 await self._ask(leader[1], copyset_id, (MemberChange.REMOVE, store_id))

@@ -23,12 +23,13 @@ from metaserver.features.replicas.commands import KeepReplica
 from metaserver.features.replicas.consent import fence_users
 from metaserver.features.replicas.records import WriteOff
 from metaserver.service.health import Health
-from metaserver.service.losses import FORCED_TERMS, STARVED_MS, Evidence
+from metaserver.service.losses import FORCED_TERMS, STARVED_MS, Evidence, Verdict
 from metaserver.service.replicator import Replicator
 
 _ORDERS_AT_ONCE = 64
 _ELECTION_SECONDS = 20.0  # then the survivors count as unable to elect each other
 _ELECTING = "it is being elected"
+NEEDS_CONSENT = "it may lose writes by now, so it needs --accept-loss"
 
 
 class ForcedElections:
@@ -83,7 +84,7 @@ class ForcedElections:
         evidence, copyset = Evidence.live(state, self._health), state.copysets[copyset_id]
         starved = None if record.term else evidence.starved_leader(copyset)
         if record.lossless and _may_lose(evidence, record, found, starved, must_choose):
-            return "it may lose writes by now, so it needs --accept-loss"
+            return NEEDS_CONSENT
         try:
             if starved and state.log_version < LOG_0_4:
                 return "its leader is to go on alone, which needs `curve feature enable`"
@@ -105,7 +106,10 @@ class ForcedElections:
         able = {store: each for store, each in found.items() if not each.why}
         # A chunkserver before version 0.4.0 states no term, and cannot lead alone.
         are_new = all(each.term or not each.last_index for each in found.values())
-        if (alone or not able) and are_new and self._state.log_version >= LOG_0_4:
+        is_held = (
+            alone and bool(able) and not self._may_abandon(record, found.keys() - {_best(able)})
+        )
+        if (alone or not able) and are_new and self._state.log_version >= LOG_0_4 and not is_held:
             return await self._choose(record, found)
         if not able:
             whys = "; ".join(sorted({each.why for each in found.values()}))
@@ -113,7 +117,12 @@ class ForcedElections:
                 f"{whys or 'nothing is left of it'}; to begin it anew, run `curve feature enable`"
             )
         told = await self.order(record.copyset_id, _best(able), WriteOffStep.LEAD)
-        return told.why or _ELECTING
+        return NEEDS_CONSENT if is_held else told.why or _ELECTING
+
+    def _may_abandon(self, record: WriteOff, stores: Set[bytes]) -> bool:
+        copyset = self._state.copysets[record.copyset_id]
+        evidence = Evidence.live(self._state, self._health)
+        return not record.lossless or evidence.verdict(copyset, stores) is Verdict.FREE
 
     async def _choose(
         self, record: WriteOff, found: Mapping[bytes, Survivor], leader: bytes | None = None
@@ -168,7 +177,7 @@ def _may_lose(
     if record.term:  # The abandoned replicas count as contradicted, by this write-off's own order.
         kept = found.get(copyset.replicas[0])
         return kept is None or (kept.term < record.term and not _has_the_best_log(kept, found))
-    if must_choose:
+    if must_choose or evidence.holds(copyset, found.keys()):
         return True
     if starved is None:
         sure = {store for store, each in found.items() if not (each.damaged or each.why)}

@@ -20,8 +20,15 @@ from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
 from metaserver.features.chunkservers.convert import chunkserver_message, count_assigned
 from metaserver.features.replicas.commands import WriteOffMembers
 from metaserver.features.replicas.consent import fence_users, loss_message, submit_all
+from metaserver.features.replicas.forced_elections import NEEDS_CONSENT
 from metaserver.features.replicas.write_offs import WriteOffs
 from metaserver.service.losses import Evidence, Standing
+
+
+def _with_peers(tables: Tables, store_ids: Set[bytes]) -> set[bytes]:
+    held = {each for store_id in store_ids for each in tables.held[store_id]}
+    held.update(move.copyset_id for move in tables.moves.values() if move.target in store_ids)
+    return {store for each in held for store in tables.copysets[each].replicas}
 
 
 @dataclass
@@ -69,11 +76,10 @@ class LossCalls(Calls):
         present = {each for each in store_ids if each in stores and not stores[each].is_removed}
         if not present:
             return []
-        evidence = Evidence.frozen(Tables.of(self._state), health)
-        lossy = await asyncio.to_thread(evidence.discarded_by, present)
-        copysets = evidence.tables.copysets
-        health.check_heard({store for each in lossy for store in copysets[each].replicas})
-        return lossy
+        tables = Tables.of(self._state)
+        # Only their peers can say that they await these stores.
+        health.check_heard(await asyncio.to_thread(_with_peers, tables, present))
+        return await asyncio.to_thread(Evidence.frozen(tables, health).discarded_by, present)
 
     @rpc(CLUSTER_ADMINS)
     async def RecoverCopysets(
@@ -142,6 +148,7 @@ class LossCalls(Calls):
             for each in copyset_ids
             if state.log_version >= LOG_0_4
             and (each not in state.write_offs or state.write_offs[each].lossless)
+            and self._write_offs.waits.get(each) != NEEDS_CONSENT
             and evidence.can_go_on(state.copysets[each])
         }
 

@@ -97,11 +97,7 @@ class WriteOffs:
             return set()
         evidence = Evidence.frozen(Tables.of(state), self._health)
         return await asyncio.to_thread(
-            lambda: {
-                each.copyset_id
-                for each in evidence.stuck()
-                if evidence.can_go_on(each) and not evidence.would_drop_a_copy(each)
-            }
+            lambda: {c.copyset_id for c in evidence.stuck() if evidence.can_go_on_unasked(c)}
         )
 
     async def carry_on(self) -> None:

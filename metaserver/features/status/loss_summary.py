@@ -14,7 +14,7 @@ from metaserver.domain.state import MetaState
 from metaserver.domain.tables import Tables
 from metaserver.features.pools.records import Copyset
 from metaserver.service.health import Health
-from metaserver.service.losses import Evidence, Standing
+from metaserver.service.losses import Evidence, Standing, Verdict
 
 _BLOCKED_MS = 3000  # a leader ends most blocks within about a second
 
@@ -49,11 +49,19 @@ def _summary(evidence: Evidence, consented: Set[int], is_automatic: bool) -> pb.
     awaited = (each for each in unknown if evidence.heard.state_of(each) is not StoreState.UP)
     summary.awaited_store_ids.extend(sorted(awaited))
     irreplaceable = set[bytes]().union(*evidence.contradicted.values())
+    absent = evidence.reverted.keys() | {
+        store_id
+        for store_id, store in tables.chunkservers.items()
+        if not store.is_removed and evidence.heard.state_of(store_id) is not StoreState.UP
+    }
     blocked: dict[int, pb.LossSummary.BlockedCopysets] = {}
     for copyset in tables.copysets.values():
         _note_block(evidence, copyset, is_automatic, blocked)
-        if not (evidence.leader_of(copyset) or evidence.has_all_writes(copyset)):
-            irreplaceable |= evidence.members(copyset)
+        irreplaceable.update(
+            store_id
+            for store_id in (absent and absent & evidence.members(copyset)) - irreplaceable
+            if evidence.verdict(copyset, {store_id}) is Verdict.CONSENT
+        )
     summary.irreplaceable_store_ids.extend(sorted(irreplaceable))
     summary.blocked.extend(blocked.values())
     return summary
@@ -79,5 +87,4 @@ def _note_block(
     noted.full_store_ids[:] = sorted({*noted.full_store_ids, *(behind - absent)})
     noted.silent_store_ids[:] = sorted({*noted.silent_store_ids, *silent})
     if not silent:
-        noted.needs_feature = not is_automatic
-        noted.needs_order |= is_automatic and evidence.would_drop_a_copy(copyset)
+        noted.needs_feature, noted.needs_order = not is_automatic, is_automatic

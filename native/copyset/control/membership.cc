@@ -122,6 +122,7 @@ std::string plan_change(const raft::Group& raft, const MemberOrder& order, const
       config.preferred = order.store;
       return {};
     case MemberChange::kRemove:
+    case MemberChange::kEvict:
       break;
   }
   if (!member) return {};
@@ -139,7 +140,7 @@ std::string plan_change(const raft::Group& raft, const MemberOrder& order, const
            " voters that would be left keep up";
   }
   // Of four of which one has just failed, a healthy one is not the one that is to go.
-  if (healthy < healthy_before && healthy < voters)
+  if (healthy < healthy_before && healthy < voters && order.change != MemberChange::kEvict)
     return "it keeps up, and another voter does not";
   return {};
 }

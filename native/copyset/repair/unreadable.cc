@@ -38,7 +38,18 @@ std::vector<VolumeId> readers_of(const Store& store, const Copyset& copyset,
   return volumes;
 }
 
+// Whether the range awaits a replica that no earlier range of its copyset names.
+bool awaits_another(const std::vector<UnreadableRange>& ranges, const UnreadableRange& range) {
+  return std::ranges::any_of(range.awaited, [&](const StoreId& store) {
+    return std::ranges::none_of(ranges, [&](const UnreadableRange& each) {
+      return each.copyset == range.copyset && std::ranges::count(each.awaited, store) != 0;
+    });
+  });
+}
+
+// The metaservers keep only the replicas that a range names, so no limit may hide one (R21).
 void add_range(std::vector<UnreadableRange>& ranges, const UnreadableRange& range) {
+  if (awaits_another(ranges, range)) return ranges.push_back(range);
   size_t of_reader = 0;
   for (UnreadableRange& each : ranges) {
     if (each.volume != range.volume || each.lost != range.lost || each.inherited != range.inherited)
@@ -228,7 +239,7 @@ UnreadableStatus UnreadableSectors::status() const {
     for (const auto& [number, sector] : block.sectors) {
       if (!sector.given_up && store_.now_ns() - sector.found_ns < kReportedAfterNs) continue;
       ++status.sectors;
-      if (!copyset->is_led_here() || visits >= kLayerVisitsMax) continue;
+      if (!copyset->is_led_here() && !copyset->raft().leader().is_none()) continue;
       UnreadableRange range{
           .copyset = copyset->id,
           .chunk = place.chunk.chunk,
@@ -236,6 +247,9 @@ UnreadableStatus UnreadableSectors::status() const {
           .bytes = kSectorBytes,
           .lost = is_lost(*copyset, sector),
           .awaited = awaited(*copyset, sector)};
+      // Without a leader, a replica reports only whom it awaits.
+      const bool is_wanted = copyset->is_led_here() && visits < kLayerVisitsMax;
+      if (!is_wanted && !awaits_another(status.ranges, range)) continue;
       for (const VolumeId reader : readers_of(store_, *copyset, place, number, visits)) {
         const Layer* top = copyset->layers.named(reader);
         const Layer* holder = copyset->layers.find(place.chunk.volume);

@@ -9,6 +9,7 @@ import asyncio
 import contextlib
 import itertools
 import random
+from collections import Counter
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
 from functools import partial
@@ -64,6 +65,8 @@ class Group:
     syncing: set[bytes] = field(default_factory=set)  # voters in a backfill
     terms: dict[bytes, int] = field(default_factory=dict)  # those that differ from the leader's
     abandoned: set[bytes] = field(default_factory=set)
+    # Members that may have a sector which the others cannot read (R11), and since when.
+    awaited: dict[bytes, float] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         self.past[self.index] = {*self.voters}
@@ -107,6 +110,9 @@ class World:
         self.table: Callable[[int], tuple[bytes, ...]] = lambda copyset: ()
         # How many voters a copyset has before and after its move.
         self.counts: Callable[[int], tuple[int, int]] = lambda copyset: (VOTERS, VOTERS)
+        # The failure domain of a store; None if it was removed.
+        self.domain: Callable[[bytes], object] = lambda store: store
+        self.source: Callable[[int], bytes] = lambda copyset: b""  # of its move
         self.is_deleted: Callable[[int], bool] = lambda volume: False
         self.fences = VolumeFences(self.wrong)
         self.peers: dict[bytes, int] = {}  # versions of the tables that stores have
@@ -182,9 +188,30 @@ class World:
             return ChangeOutcome(False, group.leader or None)
         if group.blocked_since is not None:
             return ChangeOutcome(False, store, "its log is blocked")
+        before = {*group.voters}
         busy = self._changed(copyset, group, *change, voters_min)
+        self._check_domains(copyset, before, group.voters)
         await self._back()
         return ChangeOutcome(not busy, store, busy, tuple(group.voters), tuple(group.learners))
+
+    def _most_together(self, voters: set[bytes]) -> int:
+        return max(Counter(filter(None, map(self.domain, voters))).values(), default=0)
+
+    def _check_domains(self, copyset: int, before: set[bytes], after: set[bytes]) -> None:
+        """R26, for one change of the voters."""
+        most = self._most_together
+        if len(after) > 2 and 2 * most(after) > len(after) and 2 * most(before) <= len(before):
+            could_be_less = min(most(before - {each}) for each in before) < most(after)
+            if after > before or could_be_less:
+                self.wrong("R26: a majority has come to lie in one domain")
+        for new in after - before:
+            if self.domain(new) in map(self.domain, before - {self.source(copyset)}):
+                self.wrong("R26: a voter joins one that stays in its domain")
+
+    def _check_not_awaited(self, group: Group, store: bytes) -> None:
+        """The metaservers learn of it with the next heartbeat."""
+        if clock.monotonic() - group.awaited.pop(store, clock.monotonic()) > 2:
+            self.wrong("R21: a replica goes that may have the last copy of a sector")
 
     def _changed(
         self, copyset: int, group: Group, kind: MemberChange, subject: bytes, voters_min: int
@@ -212,7 +239,7 @@ class World:
                 group.learners.discard(subject)
                 group.voters.add(subject)
                 self.on_change("votes", copyset, subject)
-            case MemberChange.REMOVE if subject in members:
+            case MemberChange.REMOVE | MemberChange.EVICT if subject in members:
                 if subject == group.leader:
                     self.wrong("a leader is to remove itself")
                     return "it leads"
@@ -222,7 +249,11 @@ class World:
                         self.wrong("below full replication")
                     return "too few voters"
                 if subject in group.voters - lost and group.voters & lost:
-                    return "another voter does not keep up"
+                    if kind is MemberChange.REMOVE:
+                        return "another voter does not keep up"
+                    if 2 * len(group.voters & lost) >= len(group.voters) - 1:
+                        return "too few voters keep up"
+                self._check_not_awaited(group, subject)
                 group.voters.discard(subject)
                 group.learners.discard(subject)
                 group.filled.discard(subject)
@@ -333,6 +364,7 @@ class World:
             term=group.terms.get(store, group.term),
         )
         if step is WriteOffStep.ABANDON:
+            self._check_not_awaited(group, store)
             group.abandoned.add(store)
             group.terms[store] = answer.term
         if step is WriteOffStep.LEAD_ALONE:
@@ -436,6 +468,8 @@ class World:
                 replica.role = pb.REPLICA_ROLE_LEADER
                 if group.blocked_since is not None:
                     replica.blocked_ms = int(1000 * (clock.monotonic() - group.blocked_since))
+                if group.awaited:
+                    report.unreadable.add(copyset_id=copyset, awaited_store_ids=group.awaited)
                 replica.config_index, replica.config_committed = group.index, True
                 for peer in sorted((group.voters | group.learners) - {store}):
                     unfilled = peer in group.learners and peer not in group.filled
@@ -465,8 +499,11 @@ class Network:
 class Setup:
     """One metaserver (or several) over a world of chunkservers."""
 
-    def __init__(self, group: Any, count: int, copysets: int, metaservers: int = 1) -> None:
-        self.group = group
+    def __init__(
+        self, group: Any, count: int, copysets: int, metaservers: int = 1, hosts: str = ""
+    ) -> None:
+        """`hosts` has a letter for each store. The pool then keeps replicas on different ones."""
+        self.group, self.hosts = group, hosts
         self.world = World([bytes([n + 1]) * 16 for n in range(count)])
         self.replicators: list[Replicator] = []
         self.recoveries: list[Recovery] = []
@@ -511,11 +548,7 @@ class Setup:
         self.lead(0)
         await self.run_until(lambda: self.leader.is_serving)
         for number, store in enumerate(self.world.stores):
-            await self.leader.submit(
-                RegisterChunkserver(
-                    store, f"10.0.0.{number + 1}:1", "a:1", "", "z", f"s{number}", 100 * GIB, 1
-                )
-            )
+            await self.register(store, self.hosts[number] if self.hosts else f"s{number}")
         rows = tuple(
             tuple((index + replica) % len(self.world.stores) for replica in range(VOTERS))
             for index in range(self.copysets)
@@ -526,18 +559,35 @@ class Setup:
                 1,
                 "default",
                 VOTERS,
-                FailureDomain.CHUNKSERVER,
+                FailureDomain.SERVER if self.hosts else FailureDomain.CHUNKSERVER,
                 tuple(self.world.stores),
                 rows,
             )
         )
         self.world.table = lambda copyset: self.state.members_of(self.state.copysets[copyset])
-        self.world.counts = self._counts
+        self.world.counts, self.world.domain = self._counts, self._domain
+        self.world.source = lambda copyset: getattr(self.state.moves.get(copyset), "source", b"")
         self.world.is_deleted = lambda volume: any(
             volume not in each.state.volumes for each in self.replicators
         )
         await self.run_until(lambda: not self.state.pools[1].unformed)
         self._tasks.append(asyncio.create_task(self._beat()))
+
+    async def register(self, store: bytes, host: str) -> None:
+        address = f"10.0.0.{store[0]}:1"
+        await self.leader.submit(
+            RegisterChunkserver(store, address, "a:1", "", "z", host, 100 * GIB, 1)
+        )
+
+    def _domain(self, store: bytes) -> object:
+        known, pool = self.state.chunkservers[store], self.state.pools.get(1)
+        by_host = pool and pool.failure_domain is FailureDomain.SERVER
+        return None if known.is_removed else known.server if by_host else store
+
+    def hosts_of(self, copyset: int) -> str:
+        """Of its voters, in order."""
+        stores = self.state.chunkservers
+        return "".join(sorted(stores[each].server for each in self.world.groups[copyset].voters))
 
     def _counts(self, copyset: int) -> tuple[int, int]:
         count, move = len(self.state.copysets[copyset].replicas), self.state.moves.get(copyset)

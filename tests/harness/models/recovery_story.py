@@ -7,12 +7,15 @@ import itertools
 import random
 from typing import Any
 
+from curve_py import clock
 from harness.models.native import made_group
 from harness.models.recovery import VOTERS, Setup
 from metaserver.features.attachments.commands.attaching import AttachVolume, DetachVolume
 from metaserver.features.attachments.records import AttachMode
 from metaserver.features.pools.commands import UpdatePool
 from metaserver.features.pools.records import PoolSettings
+from metaserver.features.replicas.commands import StartMove
+from metaserver.features.replicas.records import MoveReason
 from metaserver.features.volumes.commands.lifecycle import CreateVolume, DeleteVolume
 
 STORES, COPYSETS, METASERVERS = 6, 8, 3
@@ -61,6 +64,29 @@ class Story:
         await asyncio.sleep(25)
         await self.returns(number)
 
+    async def host_is_down_for_long(self, number: int) -> None:
+        hosts, world = self.setup.hosts, self.world
+        world.dead = {s for s, at in zip(world.stores, hosts, strict=True) if at == hosts[number]}
+        await asyncio.sleep(25)
+
+    async def changes_its_host(self, number: int) -> None:
+        await self.setup.register(self.world.stores[number], random.choice(self.setup.hosts))
+
+    async def is_a_careless_target(self, number: int) -> None:
+        """As release 0.5.0 planned moves. The state machine refuses some."""
+        target = self.world.stores[number]
+        for copyset in list(self.setup.state.copysets.values()):
+            if copyset.copyset_id not in self.world.replicas[target]:
+                ends = random.choice(copyset.replicas), target
+                move = StartMove(copyset.copyset_id, *ends, MoveReason.BALANCE, "", 0, 0)
+                await self.setup.leader.submit(move)
+
+    async def is_awaited(self, number: int) -> None:
+        store = self.world.stores[number]
+        for group in self.world.groups.values():
+            if store in (group.voters | group.learners) - {group.leader}:
+                group.awaited.setdefault(store, clock.monotonic())
+
     async def elected(self, number: int) -> None:
         self.setup.lead((self.setup.number + 1 + number % 2) % METASERVERS)  # another one
         await self.setup.run_until(lambda: self.setup.leader.is_serving)
@@ -96,6 +122,13 @@ class Story:
         """One stays dead; everything else is well from now on."""
         self.world.loss = self.world.again = 0.0
         self.world.dead = set(sorted(self.world.dead)[:1])
+        for group in self.world.groups.values():
+            group.awaited.clear()
+        if self.setup.hosts:  # there are enough for every copyset again
+            self.world.dead, self.drained = set(), set()
+            for store, host in zip(self.world.stores, self.setup.hosts, strict=True):
+                await self.setup.register(store, host)
+                await self.setup.drain(store, False)
         await self.setup.run_until(self.is_over, self.describe)
 
     def describe(self):
@@ -118,6 +151,7 @@ class Story:
             and all(
                 len(copyset.replicas) == self.replica_count
                 and not out.intersection(copyset.replicas)
+                and len(set(map(self.world.domain, copyset.replicas))) == self.replica_count
                 for copyset in state.copysets.values()
             )
             and not state.unfenced_volumes()
@@ -138,10 +172,12 @@ EVENTS = [
 ]
 
 
-async def tell(kinds: list[Any], count: int, pause_seconds_max: int) -> list[tuple[int, bytes]]:
+async def tell(
+    kinds: list[Any], count: int, pause_seconds_max: int, hosts: str = ""
+) -> list[tuple[int, bytes]]:
     """Runs `count` events of these kinds until all is whole, and returns the metaservers' log."""
     with made_group() as group:
-        setup = Setup(group, STORES, COPYSETS, METASERVERS)
+        setup = Setup(group, STORES, COPYSETS, METASERVERS, hosts)
         try:
             await setup.start()
             setup.world.loss = setup.world.again = 0.15

@@ -19,6 +19,7 @@ from metaserver.domain.state import MetaState
 from metaserver.domain.tables import Tables
 from metaserver.features.chunkservers.commands.lives import RegisterChunkserver
 from metaserver.features.pools.commands import ConfirmFormed, CreatePool
+from metaserver.features.pools.records import FailureDomain
 from metaserver.features.replicas.commands import AdvanceMove, CancelMove, EndMove, StartMove
 from metaserver.features.replicas.records import Move, MoveStep
 from metaserver.features.replicas.scheduler.board import Board
@@ -100,7 +101,7 @@ class Model:
         for store_id in self.state.chunkservers.keys() - unformed:
             self.run(ConfirmFormed(1, store_id))
         self.sizes = dict.fromkeys(self.state.copysets, size)
-        self.awaited: frozenset[bytes] = frozenset()
+        self.kept: frozenset[bytes] = frozenset()
 
     def run(self, command: Command) -> Any:
         result = machine.apply(self.state, encode_command(command))
@@ -124,7 +125,7 @@ class Model:
                 leader=self.leader(copyset.copyset_id),
                 healthy=self.healthy(copyset.copyset_id),
                 size_bytes=self.sizes[copyset.copyset_id],
-                awaited=self.awaited,
+                kept=self.kept,
             )
             for store in copyset.replicas:
                 used[store] += self.sizes[copyset.copyset_id]
@@ -164,7 +165,21 @@ class Model:
 
     def apply(self, made: Plan) -> None:
         for decision in made.decisions:
+            if isinstance(decision, StartMove) and decision.target:
+                self.check_apart(decision)
             self.run(command_of(decision))
+
+    def check_apart(self, move: StartMove) -> None:
+        """R26: the target is in the failure domain of no replica that stays."""
+        state = self.state
+        depth = list(FailureDomain).index(state.pools[move.copyset_id >> 32].failure_domain) + 1
+        places = {
+            store_id: (each.zone, each.server, each.shared_disk or store_id)[:depth]
+            for store_id, each in state.chunkservers.items()
+            if not each.is_removed
+        }
+        staying = {*state.copysets[move.copyset_id].replicas} - {move.source}
+        assert places[move.target] not in map(places.get, staying), move
 
     def advance(self, move: Move) -> None:
         if self.is_stuck(move):
@@ -225,7 +240,9 @@ class Model:
 
     def board(self) -> Board:
         state = self.state
-        return Board(state.chunkservers, state.copysets, self.view(), random.Random(1), {})
+        return Board(
+            state.chunkservers, state.pools, state.copysets, self.view(), random.Random(1), {}
+        )
 
     def lose(self, store: bytes, state: StoreState = StoreState.GONE) -> None:
         self.conditions[store] = state

@@ -6,6 +6,7 @@ with it.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from curve_py.sizes import format_size
@@ -14,7 +15,7 @@ from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, store_names
 from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
-from metaserver.domain.placement import count_domains
+from metaserver.domain.placement import choose_domain, count_domains
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING
@@ -131,21 +132,29 @@ def _pools_on(state: MetaState, chunkserver: Chunkserver) -> list[Pool]:
     return sorted((state.pools[i] for i in sorted(held)), key=lambda p: -p.replica_count)
 
 
-def drain_risk(state: MetaState, chunkserver: Chunkserver) -> str:
-    """A sentence if its drain would leave a pool too few failure domains. The leader asks before
-    it proposes the drain, because older logs have such drains.
+def domains_after_drain(
+    state: MetaState, chunkserver: Chunkserver
+) -> Iterator[tuple[Pool, int, FailureDomain]]:
+    """The pools that have too few failure domains without it: how many are left, and the widest
+    level that is enough. The leader asks before it proposes, because older logs have such drains.
     """
     for pool in _pools_on(state, chunkserver):
-        disks, level = state.disks_for(pool), pool.failure_domain
-        others = [disk for disk in disks if disk.store_id != chunkserver.store_id]
-        left = count_domains(others, level)
+        others = [disk for disk in state.disks_for(pool) if disk.store_id != chunkserver.store_id]
+        left = count_domains(others, pool.failure_domain)
         # With fewer disks than replicas, the command refuses the drain.
-        has_disks = count_domains(others, FailureDomain.CHUNKSERVER) >= pool.replica_count
-        if has_disks and left < min(pool.replica_count, count_domains(disks, level)):
+        if left < pool.replica_count <= count_domains(others, FailureDomain.CHUNKSERVER):
+            yield pool, left, choose_domain(others, pool.replica_count, None)
+
+
+def drain_risk(state: MetaState, chunkserver: Chunkserver) -> str:
+    """A sentence if its drain would take a failure domain from a pool that needs it."""
+    for pool, left, _ in domains_after_drain(state, chunkserver):
+        level = pool.failure_domain
+        if left < count_domains(state.disks_for(pool), level):
             return (
                 f"Pool '{pool.name}' keeps its {pool.replica_count} replicas in different "
                 f"{level}s, and only {left} would be left. After this drain, the loss of one "
-                f"{level} could stop I/O."
+                f"{level} could stop I/O and lose writes."
             )
     return ""
 

@@ -125,9 +125,9 @@ class Balance:
             and target.store_id not in board.members[copyset_id]
             and copyset_id not in target.view.reported
             and board.is_whole(copyset_id)
-            and board.fits_disk(copyset_id, source.store_id, target)
             and target.percent_with(board.size_of(copyset_id)) <= self._fill_percent
             and board.has_space(target, board.size_of(copyset_id))
+            and bool(board.apart(copyset_id, source.store_id, [target]))
         )
 
 

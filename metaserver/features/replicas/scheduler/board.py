@@ -12,10 +12,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from metaserver.domain.health_view import HealthView, StoreState, StoreView
-from metaserver.domain.placement import domain_of
+from metaserver.domain.placement import closed_domains, domain_of
 from metaserver.domain.tables import who_holds
 from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
-from metaserver.features.pools.records import Copyset, FailureDomain
+from metaserver.features.pools.records import Copyset, FailureDomain, Pool
 from metaserver.features.replicas.records import Move, MoveStep
 
 Spread = tuple[int, int]  # how many zones, how many servers
@@ -31,6 +31,7 @@ class Store:
     used_bytes: int
     zone: str
     server: tuple[str, str]  # with its zone
+    domains: Mapping[FailureDomain, tuple[str, ...]]  # by level
     peak_bytes: int  # if all that is on its way here arrives before anything leaves
     load: int = 0
     filling: int = 0  # replicas that are being filled there
@@ -82,20 +83,20 @@ class Board:
     def __init__(
         self,
         chunkservers: Mapping[bytes, Chunkserver],
+        pools: Mapping[int, Pool],
         copysets: Mapping[int, Copyset],
         health: HealthView,
         rng: random.Random,
         barred: Mapping[int, frozenset[bytes]],
         held: Mapping[bytes, Mapping[int, None]] | None = None,
-        classes: Mapping[int, str] | None = None,
         ceiling_percent: float = 100,
     ) -> None:
         """`barred`: stores that are not to get a replica of the copyset for now. `held`: of
-        who_holds, if that is known. `classes`: the disk class of each pool that has one.
-        `ceiling_percent`: Limits.replace_percent.
+        who_holds, if that is known. `ceiling_percent`: Limits.replace_percent.
         """
         self.health = health
-        self.classes = classes or {}
+        self._pools = pools
+        self.classes = {i: name for i, p in pools.items() if (name := p.settings.disk_class)}
         self._barred = barred
         self._rng = rng
         self._ceiling_percent = ceiling_percent
@@ -264,40 +265,39 @@ class Board:
     def shares_domain(self, copyset_id: int, level: FailureDomain) -> bool:
         """Two of its replicas are in one domain of that level."""
         members = self.members[copyset_id]
-        domains = {domain_of(self.stores[store].chunkserver, level) for store in members}
+        domains = {self.stores[store].domains[level] for store in members}
         return len(domains) < len(members)
 
-    def apart(
-        self, copyset_id: int, source: bytes, stores: Iterable[Store], level: FailureDomain
-    ) -> list[Store]:
-        """Those of `stores` whose domain has no replica of the copyset but that of `source`."""
-        rest = (self.stores[store_id] for store_id in self._rest(copyset_id, source))
-        taken = {domain_of(store.chunkserver, level) for store in rest}
-        return [store for store in stores if domain_of(store.chunkserver, level) not in taken]
+    def shares_disk(self, copyset_id: int, store: Store) -> bool:
+        """Another replica of the copyset is on the disk of this one."""
+        level = FailureDomain.CHUNKSERVER
+        rest = (self.stores[store_id] for store_id in self._rest(copyset_id, store.store_id))
+        return any(other.domains[level] == store.domains[level] for other in rest)
 
-    def fits_disk(self, copyset_id: int, source: bytes, store: Store) -> bool:
-        """No replica of the copyset but that of `source` is on the store's disk. Unlike a pool's
-        failure domain, this holds even if a lost replica then has nowhere to go.
-        """
-        return not store.chunkserver.shared_disk or bool(
-            self.apart(copyset_id, source, [store], FailureDomain.CHUNKSERVER)
-        )
+    def closed_domains(self, copyset_id: int, source: bytes) -> set[tuple[str, ...]]:
+        replicas = [self.stores[store_id].chunkserver for store_id in self.members[copyset_id]]
+        return closed_domains(self._pools[copyset_id >> 32], replicas, source)
+
+    def apart(self, copyset_id: int, source: bytes, stores: Iterable[Store]) -> list[Store]:
+        """Those of `stores` that the pool's failure domain allows in place of `source` (R26)."""
+        level = self._pools[copyset_id >> 32].failure_domain
+        closed = self.closed_domains(copyset_id, source)
+        return [store for store in stores if store.domains[level] not in closed]
 
     def candidates(self, copyset_id: int, source: bytes, percent_max: float) -> list[Store]:
-        """Who could get the replica of `source`, or a further one: usable, no member, on no other
-        member's disk, nothing left of an earlier one, has room, was not given up as a target of
-        this copyset lately.
+        """Who could get the replica of `source`, or a further one: usable, no member, in a domain
+        of its own, nothing left of an earlier one, has room, was not given up as a target of this
+        copyset lately.
         """
         size = self.size_of(copyset_id)
         no_more = {*self.members[copyset_id], *self._barred.get(copyset_id, ())}
         return [
             store
-            for store in self.usable_for(copyset_id >> 32)
+            for store in self.apart(copyset_id, source, self.usable_for(copyset_id >> 32))
             if 100 * (store.used_bytes + size) <= percent_max * store.capacity_bytes
             and self.has_space(store, size)
             and store.chunkserver.store_id not in no_more
             and copyset_id not in store.view.reported
-            and self.fits_disk(copyset_id, source, store)
         ]
 
     def is_barred(self, copyset_id: int, store: Store) -> bool:
@@ -331,4 +331,5 @@ def _store(chunkserver: Chunkserver, view: StoreView) -> Store:
     zone = chunkserver.zone
     server = (zone, chunkserver.server)
     used, peak = view.used_bytes, view.used_bytes + view.returning_bytes
-    return Store(chunkserver, view, capacity, used, zone, server, peak, doubted=view.deaf)
+    domains = {level: domain_of(chunkserver, level) for level in FailureDomain}
+    return Store(chunkserver, view, capacity, used, zone, server, domains, peak, doubted=view.deaf)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from metaserver.domain.placement import domain_of
 from metaserver.features.replicas.records import MoveReason
 from metaserver.features.replicas.scheduler.board import Store
 from metaserver.features.replicas.scheduler.draft import LOOKS_MAX, Draft
@@ -35,15 +34,18 @@ def add_replicas(draft: Draft) -> None:
 
 
 def _add_one(draft: Draft, copyset_id: int) -> None:
-    """Only if there are places for all that it lacks, so that it does not stay at two."""
+    """Only if there are places for all that it lacks. A single replica always gets a second one,
+    because until then its writes are in one failure domain (R26).
+    """
     board, level = draft.board, draft.tables.pools[copyset_id >> 32].failure_domain
     draft.looks += len(board.usable)
     missing, full = draft.missing(copyset_id), draft.limits.full_percent
-    fitting = board.apart(copyset_id, b"", board.candidates(copyset_id, b"", full), level)
-    why = _why(draft, copyset_id)
-    if len({domain_of(store.chunkserver, level) for store in fitting}) < missing:
+    fitting = board.candidates(copyset_id, b"", full)
+    why, needed = _why(draft, copyset_id), missing if len(board.members[copyset_id]) > 1 else 1
+    if len({store.domains[level] for store in fitting}) < needed:
         lack = f"too few other {level}s have a chunkserver that is up and has free space"
-        draft.note(f"{why}, and {lack}: add or start one", copyset_id)
+        lack = draft.domain_needed(copyset_id, b"") or f"{lack}: add or start one"
+        draft.note(f"{why}, and {lack}", copyset_id)
         return
     draft.urgent = True
     draft.queue(missing - 1, (missing - 1) * board.size_of(copyset_id))

@@ -11,9 +11,10 @@ from collections.abc import Collection, Mapping
 
 from curve_py.types import copyset_text
 from metaserver.domain.disks import count_disks, on_found_disks
-from metaserver.domain.health_view import HealthView
+from metaserver.domain.health_view import HealthView, StoreState
 from metaserver.domain.tables import Tables
 from metaserver.features.chunkservers.records import Chunkserver
+from metaserver.features.pools.records import FailureDomain
 from metaserver.features.replicas.commands import StartMove
 from metaserver.features.replicas.records import MoveReason
 from metaserver.features.replicas.scheduler.board import Board, Store
@@ -42,16 +43,15 @@ class Draft:
         self.tables, self.health, self.limits, self.now_ms = tables, health, limits, now_ms
         self.rng = random.Random(seed)
         barred = tables.barred(now_ms, limits.bar_seconds)
-        classes = {i: name for i, p in tables.pools.items() if (name := p.settings.disk_class)}
         stores = _on_their_disks(tables, health)
         self.board = Board(
             stores,
+            tables.pools,
             tables.copysets,
             health,
             self.rng,
             barred,
             tables.held,
-            classes,
             limits.replace_percent,
         )
         self.decisions: list[Decision] = []
@@ -77,13 +77,29 @@ class Draft:
         return led
 
     def why_kept(self, copyset_id: int, store: Store) -> str:
-        """Only the removal of its store gives up a replica that may have a last copy (R21)."""
-        is_awaited = store.store_id in self.health.copyset(copyset_id).awaited
-        if not is_awaited or not store.view.state.is_lost or self.is_removed(store.store_id):
+        """Empty if the replica may go (R21)."""
+        if store.store_id not in self.health.copyset(copyset_id).kept:
             return ""
+        ends = "let it catch up, or overwrite the ranges that curve health names"
+        if store.view.state is not StoreState.UP:
+            ends = "bring it back, overwrite the ranges that curve health names, or give it up"
+        return f"{store.name} may have the last copy of some sectors: {ends}"
+
+    def domain_needed(self, copyset_id: int, source: bytes) -> str:
+        """Empty unless the copyset lacks a zone or a server for a replica (R26)."""
+        board, pool = self.board, self.tables.pools[copyset_id >> 32]
+        members = board.members[copyset_id]
+        others = (
+            store for store in board.usable_for(pool.pool_id) if store.store_id not in members
+        )
+        closed = sorted(each[-1] for each in board.closed_domains(copyset_id, source))
+        is_by_disk = pool.failure_domain is FailureDomain.CHUNKSERVER
+        if is_by_disk or not closed or board.apart(copyset_id, source, others):
+            return ""
+        of_class = f" of class '{pool.settings.disk_class}'" * bool(pool.settings.disk_class)
         return (
-            f"{store.name} may have the last copy of some sectors: bring it back, overwrite the "
-            "ranges that curve health names, or remove it as lost"
+            f"pool '{pool.name}' needs a chunkserver{of_class} in a {pool.failure_domain} other "
+            f"than {' and '.join(closed)}: add one"
         )
 
     def is_removed(self, store_id: bytes) -> bool:
@@ -96,10 +112,14 @@ class Draft:
         target: Store | None,
         reason: MoveReason,
         why: str,
-    ) -> None:
+    ) -> bool:
         """Now if the limits allow it, else later. Without a source it adds a replica, and without a
-        target it drops one.
+        target it drops one. False: the source must stay, and a note says why.
         """
+        if source and (kept := self.why_kept(copyset_id, source)):
+            self.note(kept, copyset_id)
+            self.board.moving.add(copyset_id)
+            return False
         per_store = self.per_store_max(reason)
         sender = self.board.sender(copyset_id)
         size = self.board.size_of(copyset_id) if target else 0
@@ -110,16 +130,11 @@ class Draft:
         )
         if self.running >= self.running_max(reason) or is_crowded:
             self.queue(1, size)
-            return
+            return True
         self.running += 1
         pool = self.tables.pools[copyset_id >> 32]
         if target:
             self.board.occupy(copyset_id, target_id)
-        if source and target and self.board.shares_domain(copyset_id, pool.failure_domain):
-            why += (
-                f"; two of its replicas are then in one {pool.failure_domain.value}, because no "
-                "chunkserver elsewhere can take it"
-            )
         unformed = pool.unformed_for(copyset_id)
         others = {*self.board.members[copyset_id]} & {*unformed}  # those that are removed
         self.decisions.append(
@@ -136,6 +151,7 @@ class Draft:
                 changes_count=not (source and target),
             )
         )
+        return True
 
     def missing(self, copyset_id: int) -> int:
         """How many replicas it lacks of its pool's count; negative if it has more."""

@@ -32,6 +32,7 @@ from metaserver.features.replicas.scheduler.spread import (
     balance_replicas,
     follow_classes,
     is_calm,
+    separate,
     widen,
 )
 
@@ -62,6 +63,8 @@ def plan(
         follow_classes(draft)
         widen(draft)
         balance_replicas(draft)
+    else:
+        separate(draft)
     follow_clients(draft, demand)
     if not draft.decisions and not draft.queued and not draft.is_moving:
         balance_leaders(draft)

@@ -57,10 +57,7 @@ def replace_lost(draft: Draft) -> None:
         key=lambda copyset_id: len(draft.health.copyset(copyset_id).healthy),
     ):
         unformed = draft.tables.unformed_for(copyset_id)
-        source = min(
-            draft.board.lost_members(copyset_id),
-            key=lambda store: (store.store_id not in unformed, store.store_id),
-        )
+        source = _first_to_replace(draft, copyset_id)
         why = f"{source.name} {source.view.why}"
         others = {*draft.board.members[copyset_id]} & {*unformed} - {source.store_id}
         if any(not draft.is_removed(store_id) for store_id in others):
@@ -73,10 +70,23 @@ def replace_lost(draft: Draft) -> None:
             if any(map(draft.is_removed, draft.board.members[copyset_id])):
                 rest += "; where that is gone for good, see curve copyset recover"
             draft.note(f"{why}, and nobody leads: {rest}", copyset_id)
-        elif kept := draft.why_kept(copyset_id, source):
-            draft.note(kept, copyset_id)
         else:
             _rebuild(draft, copyset_id, source, MoveReason.REPLACE, why)
+
+
+def _first_to_replace(draft: Draft, copyset_id: int) -> Store:
+    """Of several lost replicas, one that must wait does not hold up the others."""
+    board, unformed = draft.board, draft.tables.unformed_for(copyset_id)
+    lost = board.lost_members(copyset_id)
+
+    def has_to_wait(store: Store) -> bool:
+        if len(lost) == 1 or draft.looks >= LOOKS_MAX or not board.sender(copyset_id):
+            return False
+        draft.looks += len(board.usable)
+        is_kept = bool(draft.why_kept(copyset_id, store))
+        return is_kept or not board.candidates(copyset_id, store.store_id, 100)
+
+    return min(lost, key=lambda s: (s.store_id not in unformed, has_to_wait(s), s.store_id))
 
 
 def drain(draft: Draft) -> None:
@@ -107,10 +117,9 @@ def drain(draft: Draft) -> None:
 
 
 def _rebuild(draft: Draft, copyset_id: int, source: Store, reason: MoveReason, why: str) -> None:
-    """Elsewhere, in as different a place as there is, unless the copyset has too many."""
+    """In a failure domain of its own, unless the copyset has too many replicas."""
     if draft.missing(copyset_id) < 0:
-        draft.urgent = True
-        draft.start(copyset_id, source, None, reason, why)
+        draft.urgent |= draft.start(copyset_id, source, None, reason, why)
         return
     if draft.looks >= LOOKS_MAX:
         draft.urgent = True
@@ -127,43 +136,19 @@ def _rebuild(draft: Draft, copyset_id: int, source: Store, reason: MoveReason, w
         )
         draft.note(f"{why}, and {rest}", copyset_id)
         return
-    if reason is MoveReason.DRAIN and _should_wait(draft, copyset_id, source, target):
-        level = draft.tables.pools[copyset_id >> 32].failure_domain
-        draft.note(
-            f"{why}, which waits for a chunkserver in a {level} without a replica to be up and "
-            "have free space",
-            copyset_id,
-        )
-        return
-    draft.urgent = True
-    draft.start(copyset_id, source, target, reason, why)
-
-
-def _should_wait(draft: Draft, copyset_id: int, source: Store, target: Store) -> bool:
-    """A drained replica is intact. It joins another one in a failure domain only if the cluster has
-    no domain left for it, which the operator has accepted with the drain.
-    """
-    board, level = draft.board, draft.tables.pools[copyset_id >> 32].failure_domain
-    if board.apart(copyset_id, source.store_id, [target], level):
-        return False
-    in_service = (
-        store
-        for store in board.stores.values()
-        if store.chunkserver.life is ChunkserverLife.IN_SERVICE
-        and board.has_class(copyset_id, store)
-    )
-    was_apart = board.apart(copyset_id, source.store_id, [source], level)
-    return bool(was_apart and board.apart(copyset_id, source.store_id, in_service, level))
+    draft.urgent |= draft.start(copyset_id, source, target, reason, why)
 
 
 def _why_nowhere(draft: Draft, copyset_id: int, source: Store) -> str:
+    if needed := draft.domain_needed(copyset_id, source.store_id):
+        return needed
     members = draft.board.members[copyset_id]
-    if all(store.store_id in members for store in draft.board.usable_for(copyset_id >> 32)):
+    others = [s for s in draft.board.usable_for(copyset_id >> 32) if s.store_id not in members]
+    if not others:
         if disk_class := draft.board.classes.get(copyset_id >> 32):
             return f"there is no other chunkserver of class '{disk_class}': add one"
         return f"there is no other chunkserver for one of {len(members)} replicas: add one"
-    others = (s for s in draft.board.usable_for(copyset_id >> 32) if s.store_id not in members)
-    if not any(draft.board.fits_disk(copyset_id, source.store_id, store) for store in others):
+    if not draft.board.apart(copyset_id, source.store_id, others):
         return "every other chunkserver is on a disk that has a replica already: add a disk"
     barred = [s for s in draft.board.usable if draft.board.is_barred(copyset_id, s)]
     if barred:

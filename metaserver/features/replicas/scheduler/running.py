@@ -22,6 +22,11 @@ def review_moves(draft: Draft) -> None:
             )
             draft.board.moving.add(move.copyset_id)
             continue
+        leaving = None if early else draft.board.stores.get(move.leaving)
+        if leaving and (kept := draft.why_kept(move.copyset_id, leaving)):
+            draft.note(kept, move.copyset_id)
+            draft.board.moving.add(move.copyset_id)
+            continue  # perhaps for long: nothing waits for it
         draft.board.adopt(move)
         if draft.board.is_halted(move):
             continue  # perhaps for ever: nothing waits for it
@@ -39,6 +44,8 @@ def _why_cancel(draft: Draft, move: Move) -> str:
         return f"{target.name} is not in service any more"
     if not draft.board.has_class(move.copyset_id, target):
         return f"{target.name} lacks the disk class of the pool"
+    if not draft.board.apart(move.copyset_id, move.source, [target]):
+        return f"{target.name} shares a failure domain with another replica"
     if target.is_in_maintenance:
         return f"{target.name} is in maintenance"
     resting = draft.board.member_in_maintenance(move.copyset_id)

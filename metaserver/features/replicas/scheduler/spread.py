@@ -38,13 +38,11 @@ def follow_classes(draft: Draft) -> None:
 
 
 def _move_to_class(draft: Draft, copyset_id: int, source: Store) -> None:
-    """The replica is intact, so it waits rather than share a failure domain with another."""
     board, pool = draft.board, draft.tables.pools[copyset_id >> 32]
     draft.looks += len(board.usable)
     candidates = board.candidates(copyset_id, source.store_id, draft.limits.full_percent)
     trusted = (store for store in candidates if not store.doubted)
-    fitting = board.apart(copyset_id, source.store_id, trusted, pool.failure_domain)
-    target = board.best_target(copyset_id, source.store_id, fitting, draft.limits.full_percent)
+    target = board.best_target(copyset_id, source.store_id, trusted, draft.limits.full_percent)
     why = f"pool '{pool.name}' is limited to the disk class '{pool.settings.disk_class}'"
     if target is None:
         draft.note(f"{why}, and no chunkserver of it can take a replica: add one", copyset_id)
@@ -56,7 +54,7 @@ def widen(draft: Draft) -> None:
     """Those that are in fewer places than they can be."""
     looked = found = 0
     narrow = _narrow(draft)
-    roomy = [s for s in draft.board.usable if s.percent <= draft.limits.fill_percent]
+    roomy = [s for s in draft.board.usable if s.percent <= draft.limits.full_percent]
     zones, servers = {store.zone for store in roomy}, {store.server for store in roomy}
     hopeful = {c for c in narrow if draft.board.can_widen(c, zones, servers)}
     for copyset_id in narrow.keys() - hopeful:
@@ -74,6 +72,27 @@ def widen(draft: Draft) -> None:
     _part_disks(draft)
 
 
+def separate(draft: Draft) -> None:
+    """Copysets that break their pool's rule (R26) wait for no failure elsewhere in the cluster."""
+    board = draft.board
+    spare = {
+        pool_id: (pool.failure_domain, domains)
+        for pool_id, pool in draft.tables.pools.items()
+        if pool.failure_domain is not FailureDomain.CHUNKSERVER and pool.replica_count > 1
+        if (domains := {store.domains[pool.failure_domain] for store in board.usable_for(pool_id)})
+    }
+    crowded = []
+    for copyset_id, members in board.members.items() if spare else ():
+        if copyset_id >> 32 in spare and copyset_id not in board.moving:
+            level, domains = spare[copyset_id >> 32]
+            used = {board.stores[store_id].domains[level] for store_id in members}
+            if len(used) < len(members) and not domains <= used:
+                crowded.append(copyset_id)
+    for copyset_id in draft.in_turn(crowded):
+        if draft.looks < LOOKS_MAX and not board.member_in_maintenance(copyset_id):
+            _widen_one(draft, copyset_id)
+
+
 def _part_disks(draft: Draft) -> None:
     """Replicas can be on one disk if they were placed before that was known."""
     board, limits = draft.board, draft.limits
@@ -84,7 +103,7 @@ def _part_disks(draft: Draft) -> None:
         for copyset_id in board.held[store_id]
         if copyset_id not in board.moving
         and sum(member in sharing for member in board.members[copyset_id]) > 1
-        and not board.fits_disk(copyset_id, store_id, store)
+        and board.shares_disk(copyset_id, store)
     }
     for copyset_id in draft.in_turn(doubled):
         if draft.looks >= LOOKS_MAX:
@@ -145,8 +164,11 @@ def _widen_one(draft: Draft, copyset_id: int) -> bool:
     draft.looks += len(draft.board.usable) * len(draft.board.members[copyset_id])
     best = draft.board.spread_of(draft.board.members[copyset_id])
     found: tuple[Store, Store] | None = None
+    level = draft.tables.pools[copyset_id >> 32].failure_domain
+    is_urgent = draft.board.shares_domain(copyset_id, level)
+    percent_max = draft.limits.full_percent if is_urgent else draft.limits.fill_percent
     for store_id in draft.board.members[copyset_id]:
-        candidates = draft.board.candidates(copyset_id, store_id, draft.limits.fill_percent)
+        candidates = draft.board.candidates(copyset_id, store_id, percent_max)
         trusted = (store for store in candidates if not store.doubted)
         full = draft.limits.full_percent
         target = draft.board.best_target(copyset_id, store_id, trusted, full)
@@ -158,8 +180,7 @@ def _widen_one(draft: Draft, copyset_id: int) -> bool:
     if found is None:
         return False
     why = "its replicas are in fewer zones or servers than they can be"
-    draft.start(copyset_id, *found, MoveReason.DOMAIN, why)
-    return True
+    return draft.start(copyset_id, *found, MoveReason.DOMAIN, why)
 
 
 def balance_replicas(draft: Draft) -> None:

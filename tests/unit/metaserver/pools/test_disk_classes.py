@@ -48,7 +48,7 @@ def test_replicas_follow_the_class_of_their_pool(model):
 def test_replacement_balance_and_drain_stay_in_the_class(model):
     model.settle()
     model.lose(min(+model.load()))
-    assert "no other chunkserver of class 'ssd'" in model.settle().notes[0]
+    assert "needs a chunkserver of class 'ssd'" in model.settle().notes[0]
     first, second = add(model, "d", "ssd"), add(model, "e", "ssd")
     model.settle()
     assert (model.load()[first], model.load()[second]) == (6, 6)

@@ -11,7 +11,7 @@ from metaserver.features.pools.records import Copyset
 from metaserver.features.replicas.records import Move, MoveReason, MoveStep
 from metaserver.features.status.loss_summary import _summary
 from metaserver.service.health import Health
-from metaserver.service.losses import Evidence
+from metaserver.service.losses import Evidence, Verdict
 
 COPYSET = 1 << 32
 STORES = [bytes([number + 1]) * 16 for number in range(5)]
@@ -24,7 +24,7 @@ REPORTS = {
 }
 
 
-def evidence_of(letters, move=None):
+def evidence_of(letters, move=None, awaited=()):
     """A letter per replica: whole, leader, damaged, contradicted, filling, silent, removed."""
     health, stores = Health(), {}
     for store_id, letter in zip(STORES, letters, strict=False):
@@ -32,7 +32,10 @@ def evidence_of(letters, move=None):
         stores[store_id] = Chunkserver(store_id, "", "", "", "", "", 0, 0, life)
         if letter in REPORTS:
             replica = pb.ReplicaReport(copyset_id=COPYSET, term=1, **REPORTS[letter])
-            health.record(store_id, 1, 0, pb.StoreReport(replicas=[replica]), 0, "")
+            report = pb.StoreReport(replicas=[replica])
+            if awaited and store_id == STORES[0]:
+                report.unreadable.add(copyset_id=COPYSET, awaited_store_ids=awaited)
+            health.record(store_id, 1, 0, report, 0, "")
     copysets = {COPYSET: Copyset(COPYSET, tuple(stores), STORES[0], 1)}
     return Evidence.frozen(Tables(stores, {}, copysets, {COPYSET: move} if move else {}), health)
 
@@ -48,6 +51,28 @@ def test_a_removal_loses_data_if_some_majority_has_no_whole_replica(count):
 def test_a_leader_has_every_write_but_those_of_another_history():
     assert not evidence_of("slr").discarded_by({STORES[0]})
     assert evidence_of("clw").discarded_by({STORES[0]})
+
+
+@pytest.mark.parametrize(
+    ("letters", "usually", "if_awaited"),
+    [
+        ("lsw", Verdict.FREE, Verdict.CONSENT),
+        ("ws", Verdict.FREE, Verdict.CONSENT),
+        ("lfr", Verdict.ORDER, Verdict.CONSENT),
+        ("ldr", Verdict.ORDER, Verdict.CONSENT),
+        ("lwr", Verdict.ORDER, Verdict.CONSENT),
+        ("lrw", Verdict.FREE, Verdict.FREE),
+        ("wlw", Verdict.ORDER, Verdict.ORDER),  # only the leader's word counts
+    ],
+)
+def test_the_verdict_on_the_second_replica_if_the_first_awaits_it(letters, usually, if_awaited):
+    for awaited, expected in (((), usually), (STORES[1:2], if_awaited)):
+        evidence = evidence_of(letters, awaited=awaited)
+        copyset = evidence.tables.copysets[COPYSET]
+        assert evidence.verdict(copyset, {STORES[1]}) is expected
+        assert evidence.holds(copyset, {STORES[1]}) == (expected is Verdict.CONSENT)
+        is_irreplaceable = STORES[1] in _summary(evidence, set(), True).irreplaceable_store_ids
+        assert is_irreplaceable == (letters[1] == "s" and bool(awaited))
 
 
 def test_a_replica_that_is_being_dropped_may_be_out_already():

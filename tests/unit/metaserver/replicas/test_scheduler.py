@@ -49,20 +49,20 @@ def test_a_lost_store_is_rebuilt_elsewhere_and_leaders_are_even_again() -> None:
     assert max(wishes[s] for s in left) - min(wishes[s] for s in left) <= 2
 
 
-def test_a_replica_that_may_have_a_last_copy_is_kept_until_its_store_is_removed():
+def test_a_replica_that_may_have_a_last_copy_is_kept_as_long_as_the_rule_says():
     model = cluster(4, copysets=1)
     (copyset,) = model.state.copysets.values()
     away, other, _ = copyset.replicas
     model.lose(away)
-    model.awaited = frozenset({other})
+    model.kept = frozenset({other})
     (move,) = starts(model.plan())
     model.run(move)
-    model.awaited = frozenset({away})  # the backfill has met the sector
+    model.kept = frozenset({away})  # the backfill has met the sector
     (cancel,) = (each for each in model.plan().decisions if isinstance(each, CancelMove))
     assert "may have the last copy" in cancel.why
     assert any("may have the last copy" in note for note in model.settle().notes)
     assert away in model.state.copysets[copyset.copyset_id].replicas
-    model.run(RemoveChunkserver(b"r" * 16, away, lost=True))
+    model.kept = frozenset()
     model.settle()
     assert away not in model.state.copysets[copyset.copyset_id].replicas
 
@@ -101,8 +101,8 @@ def test_three_of_three_cannot_be_replaced_and_it_says_so() -> None:
     made = model.plan()
     assert made.decisions == ()
     assert made.notes == (
-        "Copysets 1.0, 1.1, 1.2, 1.3 and 12 more: chunkserver 10.0.0.1:1 is gone, and there is no "
-        "other chunkserver for one of 3 replicas: add one.",
+        "Copysets 1.0, 1.1, 1.2, 1.3 and 12 more: chunkserver 10.0.0.1:1 is gone, and pool "
+        "'default' needs a chunkserver in a server other than s2 and s3: add one.",
     )
     model.add()
     model.settle()
@@ -355,7 +355,7 @@ def test_replicas_keep_to_different_places_when_one_is_lost(level: str) -> None:
         assert (zones if level == "zone" else servers) == 3
 
 
-def test_a_shared_place_is_said_and_mended_when_it_can_be() -> None:
+def test_a_lost_server_is_rebuilt_only_on_a_new_one() -> None:
     model = Model()
     for number in range(6):
         model.add(server=f"s{number % 3}")
@@ -364,10 +364,9 @@ def test_a_shared_place_is_said_and_mended_when_it_can_be() -> None:
     for number in (3, 6):  # the whole server s2
         model.lose(bytes([number]) * 16)
     made = model.plan()
-    assert starts(made)
-    assert all("in one server, because" in move.why for move in starts(made))
-    last = model.settle()
-    assert any("two replicas are in one server" in note for note in last.notes)
+    assert not starts(made)
+    assert made.notes
+    assert all("in a server other than s0 and s1: add one" in note for note in made.notes)
     model.add(server="s9")
     assert model.settle().notes == ()
     board = model.board()
@@ -545,7 +544,9 @@ def test_it_always_comes_to_rest(drawn: tuple[Model, list[tuple[str, int]], int]
     ]
     pool = model.state.pools[1]
     enough = len(set(usable) - model.lazy) >= pool.replica_count
-    if model.lazy and not enough:
+    stores = model.board().stores
+    domains = {stores[s].domains[pool.failure_domain] for s in set(usable) - model.lazy}
+    if model.lazy and len(domains) < pool.replica_count:
         return  # it tries those that are not filled again and again
     last = model.settle(rng)
     assert b"".join(Capture(restore(Capture(model.state).slices())).slices()) == b"".join(
@@ -559,11 +560,9 @@ def test_it_always_comes_to_rest(drawn: tuple[Model, list[tuple[str, int]], int]
         if len(healthy) <= pool.replica_count // 2:
             assert any("nobody leads" in note for note in last.notes)
             continue
-        draining = {s for s in members if lives[s] is ChunkserverLife.DRAINING} & set(healthy)
-        if draining and any("which waits for a chunkserver" in note for note in last.notes):
-            # An intact replica stays where it is until a failure domain without one can take it.
-            assert members - draining <= set(usable)
-            assert any(lives[s] is ChunkserverLife.IN_SERVICE for s in lives.keys() - set(usable))
+        if len(domains) < pool.replica_count and not members <= set(usable):
+            # A replica stays where it is, or lost, until a failure domain without one can take it.
+            assert any(" other than " in note for note in last.notes)
             continue
         # Full replication, on chunkservers that are to stay, as far apart as can be.
         assert members <= set(usable)
@@ -580,7 +579,7 @@ def test_a_drain_waits_for_the_only_other_store_of_its_zone():
     model.run(DrainChunkserver(b"d" * 16, drained, True))
     waiting = model.plan()
     assert not starts(waiting)
-    assert "waits for a chunkserver in a zone without a replica" in waiting.notes[0]
+    assert "needs a chunkserver in a zone other than b and c" in waiting.notes[0]
     model.conditions[heir] = StoreState.UP
     assert [(move.source, move.target) for move in starts(model.plan())] == [(drained, heir)]
 

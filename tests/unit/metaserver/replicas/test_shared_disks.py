@@ -33,7 +33,8 @@ def test_replicas_of_a_lost_disk_wait_for_another_disk(servers):
     model.check()
     for store in disks[0]:
         model.lose(store)
-    assert all("on a disk that has a replica already" in note for note in model.settle().notes)
+    need = "on a disk that has a replica already" if servers == "aaa" else "other than b and c"
+    assert all(need in note for note in model.settle().notes)
     assert sum(model.load()[store] for store in disks[0]) == 32
     new = [model.add(server="a", disk="new") for _ in range(2)]
     assert model.settle().notes == ()

@@ -38,6 +38,11 @@ class Scene:
         await self.setup.leader.submit(RemoveChunkserver(b"r" * 16, self.dead, lost=True))
         self.setup.healths[0].forget(self.dead)
 
+    async def order(self) -> None:
+        """As `curve copyset recover --accept-loss` does if it names no volume."""
+        await self.setup.run_until(self.setup.write_offs[0].needed)
+        await self.setup.leader.submit(WriteOffMembers(COPYSET, lossless=True))
+
     async def stays(self, seconds: float = 120) -> None:
         for _ in range(int(seconds)):
             await asyncio.sleep(1)
@@ -80,11 +85,15 @@ async def scene(group: Any, request: pytest.FixtureRequest) -> AsyncIterator[Sce
     await setup.close()
 
 
-async def test_the_leader_goes_on_alone_after_30_s_and_fences_nobody(scene: Scene) -> None:
+@pytest.mark.parametrize("is_whole", [False, True])
+async def test_the_leader_goes_on_alone_only_by_order(scene: Scene, is_whole: bool) -> None:
+    """A replica in a backfill has most sectors, and is the write's second failure domain."""
+    if is_whole:
+        scene.group.syncing.clear()
     await scene.remove_the_dead()
-    await scene.stays(29)
-    blocked = await scene.blocked()
-    assert not any((blocked.silent_store_ids, blocked.needs_order, blocked.needs_feature))
+    await scene.stays()
+    assert (await scene.blocked()).needs_order
+    await scene.order()
     await scene.goes_on_alone()
     await scene.setup.run_until(lambda: scene.full not in scene.group.abandoned)
 
@@ -102,6 +111,7 @@ async def test_a_lost_order_to_lead_alone_is_repeated(scene: Scene) -> None:
 
     world.write_off = write_off  # type: ignore[method-assign,assignment]
     await scene.remove_the_dead()
+    await scene.order()
     await scene.goes_on_alone()
     assert lost
 
@@ -117,6 +127,7 @@ async def test_not_for_blocks_that_are_shorter_than_30_s(scene: Scene) -> None:
     for _ in range(5):
         scene.group.blocked_since = clock.monotonic()
         await scene.stays(28)
+        assert scene.setup.write_offs[0].needed() == []
 
 
 @pytest.mark.parametrize("knows_it", [False, True])
@@ -124,6 +135,7 @@ async def test_not_with_a_leader_that_may_be_deposed(scene: Scene, knows_it: boo
     later = (scene.full, scene.leader) if knows_it else (scene.full,)
     scene.group.terms = dict.fromkeys(later, scene.group.term + 1)
     await scene.remove_the_dead()
+    await scene.order()
     await scene.waits_for("--accept-loss")
     scene.group.term += 1  # it is elected again
     await scene.goes_on_alone()
@@ -140,14 +152,17 @@ async def test_a_survivor_that_may_have_forgotten_a_term_needs_consent(scene: Sc
     await scene.setup.run_until(lambda: scene.group.blocked_since is None)
 
 
-async def test_only_an_operator_drops_a_whole_replica(scene: Scene) -> None:
-    scene.group.syncing.clear()
+async def test_an_awaited_replica_is_dropped_only_with_consent(scene: Scene) -> None:
+    setup = scene.setup
+    scene.group.awaited[scene.full] = clock.monotonic()
     await scene.remove_the_dead()
     await scene.stays()
-    assert (await scene.blocked()).needs_order
-    assert scene.setup.write_offs[0].needed() == [COPYSET]
-    await scene.setup.leader.submit(WriteOffMembers(COPYSET, lossless=True))
-    await scene.goes_on_alone()
+    assert (await summarize_losses(setup.state, setup.healths[0])).lost
+    await scene.order()
+    await scene.waits_for("--accept-loss")
+    setup.world._check_not_awaited = lambda group, store: None  # type: ignore[method-assign]
+    await setup.leader.submit(WriteOffMembers(COPYSET))
+    await setup.run_until(lambda: scene.group.blocked_since is None)
 
 
 async def test_not_with_an_old_log(scene: Scene) -> None:
@@ -164,6 +179,7 @@ async def test_the_write_off_ends_with_the_block(scene: Scene) -> None:
     setup = scene.setup
     setup.world.deaf.add(scene.leader)
     await scene.remove_the_dead()
+    await scene.order()
     await scene.waits_for("how good its replica is")
     scene.group.blocked_since = None
     await setup.run_until(lambda: not setup.state.write_offs)

@@ -84,6 +84,7 @@ def troubled_servers():
     blocked.needs_order = blocked.needs_feature = True
     status.losses.irreplaceable_store_ids.extend(IDS[::2])
     status.recovery.notes.extend(["There is no other chunkserver: add one.", "Nobody leads."])
+    status.recovery.notes.append("pool 'r' needs a chunkserver in a zone other than a: add one.")
     status.copies.add(name="c", refusal="It is a copy.", remedy="Stop it.")
     status.crash_loops.add(service="agent", name="n", hostname="n", crash_count=3)
     status.clock_skews.add(service="agent", name="n", hostname="n", ahead_ms=200_000)

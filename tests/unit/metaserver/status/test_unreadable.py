@@ -61,7 +61,7 @@ def test_the_scheduler_learns_which_replica_of_which_copyset_is_awaited():
         cluster.health.heard(), leaders=dict.fromkeys((first, second), (1, cluster.stores[0]))
     )
     view = assess(Tables.of(cluster.state), heard)
-    assert (view.copyset(first).awaited, view.copyset(second).awaited) == (
+    assert (view.copyset(first).kept, view.copyset(second).kept) == (
         {cluster.stores[1]},
         set(),
     )
