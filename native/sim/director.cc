@@ -442,7 +442,8 @@ void Director::start_client(Volume& volume, Epoch epoch) {
     options.client.request_timeout_ns = random_.chance(0.5) ? 100 * kMillisecond : 2 * kSecond;
   options.halves_percent = volume.shared && !plan_.load.stay_ns && random_.chance(0.5) ? 60 : 0;
   options.parity = static_cast<uint32_t>(epoch % 2);
-  options.small_stores = plan_.load.small_stores;
+  options.scatters = plan_.load.scatters;
+  options.on_no_space = on_no_space;
   options.loads = plan_.snapshots.loads;
   options.late_reads = plan_.faults.stops_clocks && !volume.shared;
   options.zeroes_percent = plan_.load.zeroes_percent;

@@ -60,6 +60,7 @@ class Director {
            StoreNodes& stores, Random random);
   ~Director();
   void start();
+  std::function<void(const std::string&, uint64_t)> on_no_space;  // see WorkloadOptions
   // Which stores a volume map names for a copyset; those of the shape when not set.
   std::function<const std::vector<size_t>&(size_t index)> route;
   // They have changed: clients that run get new maps, each in its time.

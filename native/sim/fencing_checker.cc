@@ -23,8 +23,7 @@ void FencingChecker::answered(uint64_t write, uint64_t begin_ns) {
 
 void FencingChecker::failed(uint64_t write, Code code, uint64_t now_ns, bool sent_again) {
   const bool fenced = code == Code::kFenced || code == Code::kNoVolume;
-  const bool expected = (fenced && fence_expected_) ||
-                        (code == Code::kNoSpace && write != 0 && full_expected_) ||
+  const bool expected = (fenced && fence_expected_) || (code == Code::kNoSpace && write != 0) ||
                         (code == Code::kNotLoaded && failed_loads_expected_) ||
                         (code == Code::kShuttingDown && end_expected_);
   if (!expected) verdict_.fail("I/O does not fail", name_ + ": " + std::string(code_name(code)));

@@ -2,7 +2,7 @@
 //  - R12: once a fence is complete every answer counts as given before it, and a request that began
 //  later may only fail; a write that was not answered may happen until then, not after it;
 //  - I/O does not fail, but with what block_device.h allows: kFenced and kNoVolume once a fence was
-//  begun, kNoSpace for a write where stores are small, kShuttingDown once the client is closed.
+//  begun, kNoSpace for a write (space_checker.h), kShuttingDown once the client is closed.
 // Thread: the world's.
 #pragma once
 
@@ -25,7 +25,6 @@ class FencingChecker {
 
   void expect_fence() { fence_expected_ = true; }
   void expect_failed_loads() { failed_loads_expected_ = true; }
-  void expect_full_stores() { full_expected_ = true; }
   void expect_end() { end_expected_ = true; }
   void fenced(uint64_t now_ns);
   void begun(uint64_t write);
@@ -42,8 +41,8 @@ class FencingChecker {
   Verdict& verdict_;
   RegisterChecker& registers_;
   const std::string name_;
-  bool fence_expected_ = false, full_expected_ = false, failed_loads_expected_ = false,
-       end_expected_ = false, refused_ = false;
+  bool fence_expected_ = false, failed_loads_expected_ = false, end_expected_ = false,
+       refused_ = false;
   uint64_t fence_ns_ = kForever;
   std::set<uint64_t> open_writes_;
 };

@@ -24,6 +24,7 @@ constexpr std::array<uint32_t, kFaults> kSync = {14, 2, 4, 6, 1, 3, 1, 1, 1, 2, 
 constexpr std::array<uint32_t, kFaults> kMembers = {20, 2, 3, 2, 1, 2, 1, 2,
                                                     1,  1, 0, 0, 0, 0, 0, 4};
 constexpr std::array<uint32_t, kFaults> kFills = {8, 1, 2, 5, 1, 4, 3, 3, 1, 1, 0, 0, 0, 0, 0, 40};
+constexpr std::array<uint32_t, kFaults> kScatter = {8, 8, 2, 2, 1, 1, 1, 1, 1, 6, 4};
 constexpr std::array<uint32_t, kFaults> kDisk = {8, 3, 2, 2, 1, 1, 1, 1, 1, 2, 1, 0, 6, 6, 6, 5};
 
 // All that happens, happens to few copysets.
@@ -266,6 +267,29 @@ void space(Plan& plan, Random& random) {
   if (random.chance(0.6)) use_up_reserves(plan, random);
 }
 
+// Each small write reserves a whole block, so reservations fill the stores long before the data
+// does. Flushes are rare and slow, and outages outlast the clients' wait for space (R8).
+void scatter(Plan& plan, Random& random) {
+  plan.faults.weight = kScatter;
+  plan.faults.interval_ns = random.between(300, 1500) * kMillisecond;
+  plan.faults.down_ns_max = 2 * kSecond;
+  plan.stores = 3;
+  plan.copysets = random.between(1, 2);
+  plan.data_bytes = random.between(20, 32) << 20;
+  plan.server.checkpoint_interval_ns = random.between(1000, 4000) * kMillisecond;
+  if (random.chance(0.5)) plan.world.disk.write_ns_max = random.between(1, 20) * kMillisecond;
+  plan.load.scatters = plan.load.small_stores = true;
+  plan.load.hot_units = kChunkBytes / 512;
+  plan.load.windows_min = plan.load.windows_max = 2;
+  plan.load.depth_min = 8;
+  plan.load.depth_max = 32;
+  plan.load.think_ns_max = random.between(1, 6) * kMillisecond;
+  plan.director.remove = plan.director.resize = 0;
+  plan.snapshots = {.interval_ns_max = 100 * kMillisecond, .snapshots_max = 1, .branches = false};
+  plan.compact_chance = 1;
+  plan.client.space_wait_ns = random.between(200, 1000) * kMillisecond;
+}
+
 void disk(Plan& plan, Random& random) {
   plan.faults.weight = kDisk;
   plan.payload_bytes_max = 16 * 1024;
@@ -333,7 +357,7 @@ constexpr Theme kThemes[] = {
     {"fencing", 10, 0, fencing}, {"retries", 16, 0, retries}, {"log", 8, 8, log},
     {"space", 10, 0, space},     {"disk", 14, 26, disk},      {"members", 10, 0, members},
     {"fills", 20, 0, fills},     {"clocks", 12, 0, clocks},   {"reverts", 12, 0, reverts},
-    {"limping", 10, 0, limping}};
+    {"limping", 10, 0, limping}, {"scatter", 8, 0, scatter}};
 
 const Theme& theme_of(Random& random, bool whole, std::string_view wanted) {
   uint32_t total = 0;
@@ -407,7 +431,7 @@ void add_pruning(Plan& plan, Random random) {
 // In some runs the stores enable the formats at different starts, as after an upgrade.
 void add_compact_formats(Plan& plan, Random random) {
   if (random.chance(0.25)) return;
-  plan.compact_chance = random.chance(0.7) ? 1 : 0.4;
+  plan.compact_chance = random.chance(0.7) || plan.load.scatters ? 1 : 0.4;
   plan.server.delta_log = {.pages_min = static_cast<uint32_t>(random.between(1, 3)),
                            .bytes_min = uint64_t{16 << 10} << random.below(5)};
 }
@@ -514,7 +538,7 @@ Plan make_plan(uint64_t seed, bool whole, const PlanChanges& changes) {
   plan.theme = theme.name;
   theme.apply(plan, random);
   if (whole) choose_replicas(plan, random);
-  if (whole) add_snapshots(plan, random.split("snapshots"), changes);
+  if (whole && !plan.load.scatters) add_snapshots(plan, random.split("snapshots"), changes);
   if (whole) add_compact_formats(plan, random.split("compact"));
   if (whole) add_checksum_cache(plan, random.split("checksums"));
   if (whole) add_pruning(plan, random.split("pruning"));

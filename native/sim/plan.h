@@ -101,6 +101,8 @@ struct LoadPlan {
   double blocks_chance = 0.1, short_chance = 0.6;  // of the others: whole blocks; few sectors
   uint32_t zeroes_percent = 12;
   bool small_stores = false;  // they may become full; elsewhere ENOSPC is a failure
+  // Clients write a few sectors at a time, and only below the run's one snapshot, which stays.
+  bool scatters = false;
 };
 
 struct Plan {

@@ -110,7 +110,7 @@ void SnapshotDirector::act() {
     });
     if (!volumes.empty() && may_succeed()) take(std::move(volumes), kCutTries);
   } else if (dice < 62) {
-    if (snapshot && snapshot->branching == 0) remove(*snapshot);
+    if (snapshot && snapshot->branching == 0 && !plan_.load.scatters) remove(*snapshot);
   } else if (!plan.branches || !has_space()) {
     return;
   } else if (dice < 76) {
@@ -172,6 +172,7 @@ void SnapshotDirector::cut_ended(const std::vector<Snapshot*>& snapshots, bool t
     }
     snapshot->taken_ns = world_.now_ns();
     snapshot->state = State::kTaken;
+    snapshot->source->has_snapshot = true;
     director_.begin_job(
         {.volume = snapshot->id,
          .floor = kSnapshotEpoch,
@@ -188,7 +189,8 @@ void SnapshotDirector::remove(Snapshot& snapshot) {
 }
 
 void SnapshotDirector::give_up_snapshots() {
-  for (Snapshot* snapshot : snapshots_in(State::kTaken, State::kAttached)) remove(*snapshot);
+  for (Snapshot* snapshot : snapshots_in(State::kTaken, State::kAttached))
+    if (snapshot->branching == 0) remove(*snapshot);
 }
 
 // A forced reconfiguration may have lost deletions, so those of snapshots are all repeated then.

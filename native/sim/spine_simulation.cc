@@ -10,6 +10,7 @@
 #include "native/sim/outages.h"
 #include "native/sim/reverter.h"
 #include "native/sim/simulation.h"
+#include "native/sim/space_checker.h"
 #include "native/sim/trace_output.h"
 
 namespace curve::sim {
@@ -59,6 +60,10 @@ RunResult run_spine(const RunOptions& options) {
                                                    random.split("snapshots"));
   }
   ContentChecker contents(verdict, stores);
+  SpaceChecker space(verdict, plan, stores);
+  director.on_no_space = [&space](const std::string& client, uint64_t begin_ns) {
+    space.refused(client, begin_ns);
+  };
   NemesisTargets targets;
   targets.stores = shape.stores;
   targets.others = shape.clients;
@@ -103,6 +108,7 @@ RunResult run_spine(const RunOptions& options) {
   stores.start_all();
   stores.watch();
   contents.watch();
+  if (plan.load.small_stores) space.watch();
   director.start();
   // The first attachment is made in peace, so that every run has something to check.
   world.run_until([&] { return verdict.failed() || director.idle(); }, 5 * kSecond);

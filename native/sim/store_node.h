@@ -82,6 +82,8 @@ class StoreNodes {
   uint32_t reserve_percent(size_t number) const {
     return plan_.reserve_percent + static_cast<uint32_t>(number) * plan_.reserve_percent_step;
   }
+  // Stores of both formats serve side by side, as after an upgrade.
+  static bool has_fixed_map(size_t number) { return number % 3 == 2; }
   size_t count() const { return nodes_.size(); }
   Node& node(size_t number) { return world_.node(nodes_[number]); }
   StoreNode* running(size_t number);                            // null when down or paused
@@ -121,8 +123,6 @@ class StoreNodes {
     return *chunkstore::plan_geometry(data_bytes(number), 0,
                                       has_fixed_map(number) ? 0 : chunkstore::kFeaturesKnown);
   }
-  // Stores of both formats serve side by side, as after an upgrade.
-  static bool has_fixed_map(size_t number) { return number % 3 == 2; }
 
   World& world_;
   Verdict& verdict_;

@@ -35,7 +35,6 @@ Workload::Workload(World& world, Verdict& verdict, io::Loop& loop, VolumeHistory
       fencing_(verdict, history.checker, name_),
       random_(loop.random_u64()),
       client_(client::VolumeClient::open(loop, pool_, std::move(map), secret, options.client)) {
-  if (options.small_stores) fencing_.expect_full_stores();
   if (options.loads) fencing_.expect_failed_loads();
   timer_.owner = this;
   timer_.fire = [](io::Timer* timer) { static_cast<Workload*>(timer->owner)->tick(); };
@@ -168,10 +167,20 @@ void Workload::prepare(Request& request) {
   request.units = range.count;
 }
 
+void Workload::prepare_scattered(Request& request) {
+  const Window window = pick_window();
+  const uint64_t sectors = random_.chance(0.8) ? 1 : random_.between(2, 4);
+  const bool writes = history_.has_snapshot && random_.chance(0.7);
+  request.io.type = writes ? client::IoType::kWrite : client::IoType::kRead;
+  request.units = sectors * kUnitsPerSector;
+  request.first_unit =
+      window.first + random_.below(window.count / kUnitsPerSector - sectors) * kUnitsPerSector;
+}
+
 void Workload::issue() {
   Request& request = *free_request();
   request.sweep = false;
-  prepare(request);
+  options_.scatters ? prepare_scattered(request) : prepare(request);
   submit(request);
 }
 
@@ -235,6 +244,7 @@ void Workload::finished(Request& request) {
   const uint64_t near_reads = client_->stats().near_reads;
   verdict_.counts["near_reads"] += near_reads - std::exchange(near_reads_, near_reads);
   verdict_.counts["not_loaded"] += code == Code::kNotLoaded;
+  if (code == Code::kNoSpace) options_.on_no_space(name_, request.begin_ns);
   if (code != Code::kOk) {
     if (request.sweep) verdict_.fail("final read", name_ + ": " + std::string(code_name(code)));
     fencing_.failed(request.write, code, world_.now_ns(),

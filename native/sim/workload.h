@@ -28,6 +28,7 @@ struct VolumeHistory {
   VolumeId volume = 0;
   RegisterChecker checker;
   std::vector<Window> windows;
+  bool has_snapshot = false;  // or has had one
   std::map<Epoch, std::vector<uint64_t>>
       orphans;  // writes of dead clients that were never answered
 };
@@ -42,7 +43,9 @@ struct WorkloadOptions {
   double blocks_chance = 0.1, short_chance = 0.6;  // of the others: LoadPlan
   uint32_t zeroes_percent = 12;                    // discards and write-zeroes
   uint64_t stay_ns = 0;                            // LoadPlan
-  bool small_stores = false;                       // they may become full
+  bool scatters = false;                           // LoadPlan
+  // Judges each ENOSPC, by the client's name and the time at which the write began.
+  std::function<void(const std::string&, uint64_t)> on_no_space;
   // After its fence, a leader whose clock had stopped may show it what the volume held before (R9).
   bool late_reads = false;
   bool loads = false;  // they may fail
@@ -79,6 +82,7 @@ class Workload final : public Process {
   void arm_tick();
   void issue();
   void prepare(Request& request);
+  void prepare_scattered(Request& request);
   void submit(Request& request);
   void finished(Request& request);
   void tell(const Request& request);
