@@ -67,14 +67,37 @@ void CellSpace::add_block(uint32_t block, uint32_t owner) {
   ++blocks_;
 }
 
+bool CellSpace::reserve_for(uint64_t packable, bool into_reserve) {
+  if (CURVE_MUTANT("r8_cells_are_not_reserved")) return true;
+  packable_ = packable;
+  for (; reserved_ * kSectorsPerBlock < packable * kCellsMax; ++reserved_)
+    if (!space_->reserve(1, into_reserve)) return false;
+  return true;
+}
+
+void CellSpace::unreserve_beyond(uint64_t packable) {
+  packable_ = packable;
+  const uint64_t needed = (packable * kCellsMax + kSectorsPerBlock - 1) / kSectorsPerBlock;
+  if (reserved_ > needed) space_->unreserve(std::exchange(reserved_, needed) - needed);
+}
+
+// The reservations of blocks that will be packed come back, so they do not count.
+bool CellSpace::is_store_full() const {
+  return space_->free() + packable_ + reserved_ <= space_->reserved() + space_->kept();
+}
+
 // In a full store, a merge fills the cells that it has freed in the other layer, and so needs no
 // more space than it gives back.
 uint32_t CellSpace::choose_block(uint32_t owner) {
   const auto own = open_.lower_bound({owner, 0});
   if (own != open_.end() && own->first == owner) return own->second;
-  if (space_->available() == 0 && !open_.empty()) return open_.begin()->second;
+  if (is_store_full() && !open_.empty()) return open_.begin()->second;
   if (CURVE_MUTANT("r8_cells_take_reserved_blocks")) return open(space_->allocate(0, 0), owner);
-  return open(space_->take(true), owner);
+  if (const uint32_t block = space_->take(true); block != 0) return open(block, owner);
+  if (reserved_ == 0) return open_.empty() ? 0 : open_.begin()->second;
+  --reserved_;
+  space_->unreserve(1);
+  return open(space_->allocate(0, 0), owner);
 }
 
 void CellSpace::hold(Cell cell) {

@@ -5,8 +5,8 @@
 // Invariants:
 //  - R5: a freed cell is used again only after the checkpoint that frees it is durable, and only if
 //    no read or repair pins its block then.
-//  - R8: a block for cells is never one that is reserved. If no other is free, the write takes the
-//    whole block that it has reserved.
+//  - R8: a block for cells is never one that is reserved for something else. If there is no other,
+//    the write takes the whole block that it has reserved.
 // Thread: the loop's.
 #pragma once
 
@@ -34,6 +34,9 @@ class CellSpace {
   // a full store mixes layers. The result has block 0 if there is no space.
   Cell allocate(const PageId& page);
   void release(Cell cell);
+  // Keeps enough blocks reserved to pack so many. False: there is no space for all of them.
+  bool reserve_for(uint64_t packable, bool into_reserve);
+  void unreserve_beyond(uint64_t packable);
   // At start-up. False: the cell does not exist or is in use.
   bool load(Cell cell, const PageId& page);
 
@@ -52,6 +55,7 @@ class CellSpace {
     uint16_t waiting;  // bit per cell: freed, and not yet free
   };
   static uint32_t owner_of(const PageId& page);
+  bool is_store_full() const;
   uint32_t choose_block(uint32_t owner);
   uint32_t open(uint32_t taken_block, uint32_t owner);
   void add_block(uint32_t block, uint32_t owner);
@@ -62,6 +66,8 @@ class CellSpace {
   std::set<std::pair<uint32_t, uint32_t>> open_;  // owner and number of each block with a free cell
   std::deque<Cell> freed_, covered_;
   uint64_t blocks_ = 0;
+  uint64_t packable_ = 0;  // blocks that may yet be packed; each has a whole one reserved too
+  uint64_t reserved_ = 0;  // blocks for their cells
 };
 
 }  // namespace curve::chunkstore

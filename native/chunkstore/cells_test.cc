@@ -128,6 +128,17 @@ TEST_F(Packing, AFullStoreUsesTheCellsOfOtherLayersButNoReservedBlock) {  // R8
   EXPECT_EQ(store->packed_sectors(1, kPackedChunk, 15), 0) << "it spends its own reservation";
 }
 
+TEST_F(Packing, AFullStoreSpendsTheBlocksThatAreReservedForCells) {  // R8
+  ASSERT_TRUE(store->reserve_cells(8, false));
+  use_up_free_blocks();
+  EXPECT_FALSE(store->reserve_cells(9, true));
+  for (uint16_t block = 0; block < 8; ++block) write(block, 0b1111, 2);
+  EXPECT_EQ(store->blocks_mapped(), 2u);
+  const uint64_t reserved = store->usage().blocks_reserved;
+  store->unreserve_cells_beyond(0);
+  EXPECT_EQ(store->usage().blocks_reserved, reserved);
+}
+
 TEST_F(Packing, ACorruptCellIsRepairedInPlace) {  // R11
   write(0, 0b101, 1);
   flip(store->offset_bytes(cell(0, 2)), 1);

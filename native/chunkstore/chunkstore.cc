@@ -425,11 +425,32 @@ void ChunkStore::unreserve(uint32_t blocks, uint32_t pages) {
   state_->pages_reserved -= pages;
 }
 
+bool ChunkStore::reserve_cells(uint64_t packable, bool into_reserve) {
+  return state_->cells.reserve_for(packable, into_reserve);
+}
+
+void ChunkStore::unreserve_cells_beyond(uint64_t packable) {
+  state_->cells.unreserve_beyond(packable);
+}
+
+namespace {
+uint64_t left_of(uint64_t free, uint64_t taken) { return free > taken ? free - taken : 0; }
+}  // namespace
+
 uint32_t ChunkStore::blocks_available() const {
   const State& s = *state_;
-  const auto left = [](uint64_t free, uint64_t taken) { return free > taken ? free - taken : 0; };
-  const uint64_t pages = left(s.map.free(), s.pages_reserved + s.pages_kept);
+  const uint64_t pages = left_of(s.map.free(), s.pages_reserved + s.pages_kept);
   return static_cast<uint32_t>(s.extents.mappable(s.space.available(), pages));
+}
+
+uint32_t ChunkStore::blocks_available_after_flush(uint64_t held_blocks, uint64_t held_pages,
+                                                  uint64_t freed) const {
+  const State& s = *state_;
+  const uint64_t blocks =
+      left_of(std::min(s.space.total(), s.space.total() - s.space.mapped() + freed),
+              s.extents.promised() + held_blocks + s.space.kept());
+  const uint64_t pages = left_of(s.map.free() + s.map.pending() + freed, held_pages + s.pages_kept);
+  return static_cast<uint32_t>(s.extents.mappable(blocks, pages));
 }
 
 uint64_t ChunkStore::blocks_total() const { return state_->space.total(); }

@@ -406,11 +406,19 @@ class ChunkStore {
   // False: no space (kNoSpace).
   bool reserve(uint32_t blocks, uint32_t pages, bool into_reserve = false);
   void unreserve(uint32_t blocks, uint32_t pages);
+  // Likewise for the cells of all reserved blocks that may be packed, which are `packable` in all.
+  // After false, too, the caller has to unreserve what it does not need.
+  bool reserve_cells(uint64_t packable, bool into_reserve);
+  void unreserve_cells_beyond(uint64_t packable);
   uint64_t blocks_total() const;
   uint64_t blocks_mapped() const;     // of the device, with those that hold cells
   uint64_t blocks_with_data() const;  // of chunks; more than the former if some are packed
   uint32_t blocks_available() const;  // so many more may be reserved, each with a page of its own
   uint32_t blocks_kept() const;       // the reserve, likewise
+  // The most that blocks_available() can be after a flush that unmaps `freed` blocks, and returns
+  // all reservations but those for `held_blocks` and `held_pages`.
+  uint32_t blocks_available_after_flush(uint64_t held_blocks, uint64_t held_pages,
+                                        uint64_t freed) const;
   uint64_t blocks_loose() const;  // free, neither set aside nor kept; whatever there is of pages
   bool has_page(const PageId& id) const;
 

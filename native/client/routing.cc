@@ -332,7 +332,7 @@ void VolumeClientState::on_reply(Link* link, wire::Frame& frame) {
       piece->payload || piece->type == wire::FrameType::kRead ? piece->bytes : 0;
   leave_link(piece);
   if (piece->is_change()) changed(piece->copyset);  // a read says nothing of changes
-  if (piece->space_due_ns != 0) shortage_seen_ns = 0;
+  if (piece->space_limit_ns != 0) shortage_seen_ns = 0;
   switch (piece->type) {
     case wire::FrameType::kRead:
       return complete_read(piece, frame);
@@ -381,9 +381,9 @@ void VolumeClientState::on_refusal(Piece* piece, Link* link, const wire::ReplyBo
       break;
   }
   ++stats.retries;
-  if ((reply.flags & wire::kReplyLacksSpace) && piece->is_change() &&
+  if ((reply.flags & (wire::kReplyLacksSpace | wire::kReplyAwaitsSpace)) && piece->is_change() &&
       !CURVE_MUTANT("r8_lack_of_space_stops_all_changes"))
-    return wait_for_space(piece);
+    return wait_for_space(piece, reply.flags & wire::kReplyLacksSpace);
   recall(piece);
   if (replica_of(copyset, link->store) != link)
     return retry(copyset);  // a store that the map has dropped
@@ -409,21 +409,31 @@ void VolumeClientState::on_refusal(Piece* piece, Link* link, const wire::ReplyBo
   back_off(copyset);
 }
 
-// R8. Only the client sees all refusals of a write, so the time limit is here. It gives up only
-// after a refusal, when no copy is on its way (R13). The limit counts from the beginning of the
-// shortage, or each batch of a long queue would wait for the whole time again.
-void VolumeClientState::wait_for_space(Piece* piece) {
+// R8. Only the client sees all refusals of a write, so the time limit is here. Only the tries that
+// were refused for lack of space count, each with the pause behind it. The limit is that of the
+// whole shortage, or each batch of a long queue would wait for the whole time again.
+bool VolumeClientState::has_waited_enough(Piece* piece) {
   const uint64_t now = loop.now_ns(), wait_ns = options.space_wait_ns;
   if (shortage_seen_ns == 0 || now > shortage_seen_ns + kCalmNs) shortage_began_ns = now;
   shortage_seen_ns = now;
-  if (piece->space_due_ns == 0)
-    piece->space_due_ns =
-        std::max(shortage_began_ns + wait_ns, now + wait_ns / kLateSpaceWaitShare);
-  if (now >= piece->space_due_ns && !CURVE_MUTANT("r8_waits_for_space_for_ever"))
-    return give_up(piece, Code::kNoSpace);
+  if (piece->space_limit_ns == 0) {
+    piece->space_limit_ns = std::max(wait_ns - std::min(wait_ns, now - shortage_began_ns),
+                                     wait_ns / kLateSpaceWaitShare);
+  } else {
+    const bool counts_all = CURVE_MUTANT("r8_time_without_a_leader_counts");
+    piece->space_waited_ns += now - (counts_all ? piece->lacks_since_ns : piece->sent_ns);
+  }
+  piece->lacks_since_ns = now;
+  return piece->space_waited_ns >= piece->space_limit_ns &&
+         !CURVE_MUTANT("r8_waits_for_space_for_ever");
+}
+
+// The client gives up only after a refusal, when no copy is on its way (R13).
+void VolumeClientState::wait_for_space(Piece* piece, bool counts) {
+  if (counts && has_waited_enough(piece)) return give_up(piece, Code::kNoSpace);
   leave_link(piece);
   lacking_space.push_back(piece);
-  if (!space_retry.armed()) loop.arm(&space_retry, now + kSpaceRetryNs);
+  if (!space_retry.armed()) loop.arm(&space_retry, loop.now_ns() + kSpaceRetryNs);
   dispatch_waiting(piece->copyset);
 }
 
@@ -431,6 +441,8 @@ void VolumeClientState::retry_for_space() {
   for (uint64_t bytes = 0; bytes < kSpaceRetryBytes && !lacking_space.empty();) {
     Piece* piece = lacking_space.pop_front();
     bytes += piece->payload ? piece->bytes : 0;
+    if (piece->lacks_since_ns != 0 && !CURVE_MUTANT("r8_time_without_a_leader_counts"))
+      piece->space_waited_ns += loop.now_ns() - std::exchange(piece->lacks_since_ns, 0);
     dispatch(piece);
   }
   if (!lacking_space.empty()) loop.arm(&space_retry, loop.now_ns() + kSpaceRetryNs);

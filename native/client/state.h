@@ -53,7 +53,9 @@ struct Piece : base::ListHook {  // in a link's inflight list, in a list of wait
   uint32_t crop_bytes = 0, wanted_bytes = 0;        // kRead: of what comes
   Term sent_term = 0;
   uint64_t sent_ns = 0;
-  uint64_t space_due_ns = 0;  // not 0: it has lacked space, and waits for it until then
+  // How long it may wait for space (0: it has lacked none), and how long it has.
+  uint64_t space_limit_ns = 0, space_waited_ns = 0;
+  uint64_t lacks_since_ns = 0;  // not 0: it waits for its next try, and that time counts
   uint32_t redirects = 0;
   uint32_t damaged = 0;  // refusals because its data arrived damaged
   uint32_t crc_count = 0;
@@ -201,7 +203,8 @@ struct VolumeClientState {
   static void malformed(Link* link);
   static bool has_all(const Piece& piece, const wire::Frame& frame);  // that it was asked for
   void on_refusal(Piece* piece, Link* link, const wire::ReplyBody& reply);
-  void wait_for_space(Piece* piece);
+  void wait_for_space(Piece* piece, bool counts);
+  bool has_waited_enough(Piece* piece);
   void retry_for_space();
   bool give_up_damaged(Piece* piece);
   void give_up(Piece* piece, Code code);

@@ -172,7 +172,7 @@ void VolumeClientState::release(Piece* piece) {
   piece->near.unlink();
   piece->request = nullptr;
   piece->link = nullptr;
-  piece->space_due_ns = 0;
+  piece->space_limit_ns = piece->space_waited_ns = piece->lacks_since_ns = 0;
   piece->payload = {};
   piece->crcs = {};
   piece->generation = (piece->generation + 1) & 0x7fffffff;

@@ -65,6 +65,7 @@ struct ClientOptions {
   // A piece that has waited so long makes the client test its links (link_tests.h). 0: never.
   uint64_t slow_ns = 100'000'000;
   // A change that is refused for lack of space is repeated for so long, and then fails (R8).
+  // Time in which no store says that it lacks space does not count.
   uint64_t space_wait_ns = 30'000'000'000;
 };
 

@@ -3,7 +3,7 @@ curve_library(copyset
           state/apply.cc state/fences.cc state/grants.cc state/layers.cc state/overlay.cc
           sectors/direct_writes.cc sectors/reader.cc sectors/view.cc
           repair/repair.cc repair/responder.cc repair/unreadable.cc
-          space/fence_space.cc space/follower_space.cc space/full_stores.cc space/headroom.cc space/reservations.cc space/wait_queue.cc
+          space/fence_space.cc space/follower_space.cc space/full_stores.cc space/headroom.cc space/reservations.cc space/shortage.cc space/wait_queue.cc
           flush/backpressure.cc flush/block_writer.cc flush/checkpoint_records.cc flush/flusher.cc flush/log_window.cc flush/plan.cc flush/unmapper.cc
           backfill/journal.cc backfill/plan.cc backfill/source.cc backfill/target.cc
           layers/description.cc layers/jobs.cc layers/mover.cc layers/usage.cc layers/write_holds.cc

@@ -17,7 +17,7 @@ inline constexpr uint32_t kRoomBlocksMax = 16383;  // so many, or more
 struct Room {
   uint32_t blocks = kRoomBlocksMax;  // new ones that the store has not acknowledged; 0: it is full
   bool fences = true;                // of volumes that it has no fence of
-  bool coming = false;               // it is full, and a checkpoint under way will give blocks back
+  bool coming = false;               // it is full, but a flush may end that
 };
 inline constexpr Room kRoomUnheard = {.blocks = 1};  // of a store that has not said anything yet
 

@@ -119,8 +119,10 @@ struct ReplyBody {
   StoreId leader;     // hint; none if unknown
 };
 static_assert(sizeof(ReplyBody) == 32);
-inline constexpr uint16_t kReplyTraced = 1;      // kWrite: send kTrace with this tag
-inline constexpr uint16_t kReplyLacksSpace = 2;  // with kBusy or kDropped: space may come (R8)
+inline constexpr uint16_t kReplyTraced = 1;  // kWrite: send kTrace with this tag
+// With kBusy or kDropped (R8): a store lacks space, and the write's time runs; or the shortage will
+// pass, and it does not.
+inline constexpr uint16_t kReplyLacksSpace = 2, kReplyAwaitsSpace = 4;
 
 // kTrace: what the client knows of a request that was answered.
 struct TraceBody {

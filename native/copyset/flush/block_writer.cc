@@ -45,12 +45,11 @@ struct BlockWriter::Job {
 };
 
 BlockWriter::BlockWriter(const Store& store, const LogWindow& window, DirectWrites& direct_writes,
-                         LocalSpace& local_space, Reservations& reservations, Repair& repair,
+                         Reservations& reservations, Repair& repair,
                          std::function<void()> on_written)
     : store_(store),
       window_(window),
       direct_writes_(direct_writes),
-      local_space_(local_space),
       reservations_(reservations),
       repair_(repair),
       on_written_(std::move(on_written)) {}
@@ -122,7 +121,6 @@ void BlockWriter::map_payload_block(const FlushWork& work, Index cut_index) {
     crcs[sector] = block.sectors[sector].crc;
   const bool mapped = store_.chunks.map_block(work.copyset->id, work.block.chunk, work.block.block,
                                               block.physical, crcs, cut_index);
-  local_space_.flush_frees_blocks();
   if (CURVE_MUTANT("r8_settle_before_checkpoint"))
     reservations_.block_flushed(*work.copyset, work.block.chunk, work.block.block);
   finish(work, cut_index, mapped ? 0 : -ENOSPC);

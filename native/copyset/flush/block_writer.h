@@ -20,8 +20,7 @@ class BlockWriter {
  public:
   // `on_written` runs after each block for which write() returned true.
   BlockWriter(const Store& store, const LogWindow& window, DirectWrites& direct_writes,
-              LocalSpace& local_space, Reservations& reservations, Repair& repair,
-              std::function<void()> on_written);
+              Reservations& reservations, Repair& repair, std::function<void()> on_written);
   ~BlockWriter();
 
   // `cut_index` is the copyset's applied index at the cut. False: the block needed no I/O.
@@ -50,7 +49,6 @@ class BlockWriter {
   const Store store_;
   const LogWindow& window_;
   DirectWrites& direct_writes_;
-  LocalSpace& local_space_;
   Reservations& reservations_;
   Repair& repair_;
   std::function<void()> on_written_;

@@ -31,7 +31,7 @@ Flusher::Flusher(const Store& store, Copysets& copysets, DirectWrites& direct_wr
       backpressure_(store, copysets.overlay_pool(), direct_writes),
       plan_(store, direct_writes),
       window_(store.wal, store.pool),
-      writer_(store, window_, direct_writes, space.local, space.reservations, repair,
+      writer_(store, window_, direct_writes, space.reservations, repair,
               [this] { write_blocks(); }),
       unmapper_(store, copysets, space.reservations),
       records_(store, copysets, space.fences) {

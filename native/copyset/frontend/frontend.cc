@@ -55,11 +55,13 @@ bool names_own_attachment(const Session& session, const Request& probe) {
 }  // namespace
 
 Frontend::Frontend(const Store& store, const Copysets& copysets, SectorReader& reader,
-                   Repair& repair, WaitQueue& queue, Admission& admission, const WriteHolds& holds,
-                   LayerJobs& jobs, BackfillBudget& budget, Fitness& fitness)
+                   Repair& repair, WaitQueue& queue, const Shortage& shortage, Admission& admission,
+                   const WriteHolds& holds, LayerJobs& jobs, BackfillBudget& budget,
+                   Fitness& fitness)
     : store_(store),
       copysets_(copysets),
       queue_(queue),
+      shortage_(shortage),
       budget_(budget),
       fitness_(fitness),
       sessions_(store),
@@ -273,8 +275,10 @@ void Frontend::send_reply(Request& request, Code code) {
   }
   if (code == Code::kOk && request.asks_for_bits()) reply.empty_chunks = request.empty_chunks;
   if (code != Code::kOk) ++store_.counters.refused;
-  if (request.lacks_space && (code == Code::kBusy || code == Code::kDropped))
-    reply.flags |= wire::kReplyLacksSpace;
+  if (request.lacks_space && (code == Code::kBusy || code == Code::kDropped)) {
+    const bool passes = shortage_.of(*request.copyset) == Shortage::Kind::kPassing;
+    reply.flags |= passes ? wire::kReplyAwaitsSpace : wire::kReplyLacksSpace;
+  }
   wire::Connection& connection = *request.session->connection;
   const auto body = wire::body_bytes(reply);
   if (code == Code::kOk && (wire::is_change(request.type) || gives_grant(request))) {

@@ -20,8 +20,8 @@ namespace curve::copyset {
 class Frontend final : private RequestRouter {
  public:
   Frontend(const Store& store, const Copysets& copysets, SectorReader& reader, Repair& repair,
-           WaitQueue& queue, Admission& admission, const WriteHolds& holds, LayerJobs& jobs,
-           BackfillBudget& budget, Fitness& fitness);
+           WaitQueue& queue, const Shortage& shortage, Admission& admission,
+           const WriteHolds& holds, LayerJobs& jobs, BackfillBudget& budget, Fitness& fitness);
 
   // The events of a client's connection.
   bool opened(wire::Connection* connection);
@@ -69,6 +69,7 @@ class Frontend final : private RequestRouter {
   const Store store_;
   const Copysets& copysets_;
   WaitQueue& queue_;
+  const Shortage& shortage_;
   BackfillBudget& budget_;
   Fitness& fitness_;
   Sessions sessions_;

@@ -18,9 +18,13 @@ class Admission {
     bool lacks_space() const { return !waits && (code == Code::kBusy || code == Code::kNoSpace); }
   };
 
-  Admission(const Store& store, Reservations& reservations, Flusher& flusher,
-            BackfillSource& backfill)
-      : store_(store), reservations_(reservations), flusher_(flusher), backfill_(backfill) {}
+  Admission(const Store& store, Reservations& reservations, const Shortage& shortage,
+            Flusher& flusher, BackfillSource& backfill)
+      : store_(store),
+        reservations_(reservations),
+        shortage_(shortage),
+        flusher_(flusher),
+        backfill_(backfill) {}
 
   // `pays_back`: see Reservations::reserve_as_leader().
   Verdict ask(const Copyset& copyset, const RangeCommand& range, bool pays_back = false) {
@@ -39,8 +43,9 @@ class Admission {
     const SpaceVerdict space =
         reservations_.reserve_as_leader(copyset, range, verdict.new_blocks, pays_back);
     verdict.waits = space == SpaceVerdict::kWait;
-    if (space == SpaceVerdict::kComing) verdict.code = Code::kBusy;
-    if (space == SpaceVerdict::kFull) verdict.code = Code::kNoSpace;
+    if (space == SpaceVerdict::kFull)
+      verdict.code =
+          shortage_.of(copyset) == Shortage::Kind::kLasting ? Code::kNoSpace : Code::kBusy;
     return verdict;
   }
 
@@ -56,6 +61,7 @@ class Admission {
  private:
   const Store store_;
   Reservations& reservations_;
+  const Shortage& shortage_;
   Flusher& flusher_;
   BackfillSource& backfill_;
 };

@@ -176,6 +176,18 @@ TEST_F(PackedInSmallStores, WritesWaitForTheirReservationsToShrink) {
   expect_content();
 }
 
+TEST_F(PackedInSmallStores, AFlushThatOutlastsTheWaitForSpaceFailsNoWrite) {  // R8
+  client_options.space_wait_ns = 100 * kMillisecond;
+  start_with_snapshot();
+  fill_pool();
+  use(kFiller);
+  ASSERT_EQ(io(client::IoType::kDiscard, 0, {}, kBlocks / 4 * kBlockBytes), Code::kOk);
+  use(kVolume);
+  for (int i = 0; i < count; ++i) slow_disk(i, 5 * kSecond, 1000, "data");
+  write_in_each_block(3);
+  expect_content();
+}
+
 // A restart before the checkpoint needs the whole reservation again.
 TEST_F(PackedInSmallStores, AReservationStaysUntilTheCheckpoint) {  // R8
   options.checkpoint_idle_ns = options.checkpoint_interval_ns = 3600 * kSecond;
@@ -194,7 +206,7 @@ TEST_F(PackedInSmallStores, AReservationStaysUntilTheCheckpoint) {  // R8
               if (status.overlay_blocks != 0) least = std::min(least, status.blocks_reserved);
               return status.counters.checkpoints != checkpoints;
             });
-  EXPECT_EQ(least, kBlocks);
+  EXPECT_EQ(least, kBlocks + kBlocks * chunkstore::kCellsMax / kSectorsPerBlock);
   EXPECT_EQ(servers[0]->status(false).blocks_reserved, 0u);
 }
 

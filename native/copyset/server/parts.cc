@@ -58,12 +58,12 @@ StoreServer::Parts::Parts(io::Loop& loop, base::BufferPool& pool,
       backfill_source(store, copysets, reader, repair, backfill_budget),
       backfill_targets(store, copysets,
                        {direct_writes, repair, space, flusher, backfill_source, backfill_budget}),
-      admission(store, space.reservations, flusher, backfill_source),
+      admission(store, space.reservations, space.shortage, flusher, backfill_source),
       holds(store, space.queue),
       layer_jobs(store, reader, repair, space.queue, admission, holds),
       fitness(store),
-      frontend(store, copysets, reader, repair, space.queue, admission, holds, layer_jobs,
-               backfill_budget, fitness),
+      frontend(store, copysets, reader, repair, space.queue, space.shortage, admission, holds,
+               layer_jobs, backfill_budget, fitness),
       scrubber(store, copysets, repair, space, flusher, frontend.merges(),
                [this] {
                  return frontend.sessions().open_requests() - frontend.load_waits().size() +
@@ -193,7 +193,7 @@ void StoreServer::Parts::apply(replica::ReplicaGroup& group,
         copyset.dropped_through = entry->index;
         break;
       case Applied::Effect::kLayersDropped:
-        space.local.blocks_freed();
+        space.local.data_dropped();
         copyset.dropped_through = entry->index;
         break;
       case Applied::Effect::kUnknown:  // skipping it would make this replica differ from the others

@@ -75,6 +75,7 @@ Outcome StoreServer::Parts::recover() {
     space.fences.reserve_recovered(copyset);
   }
   space.headroom.recovered();
+  space.reservations.reserve_recovered_cells();
   for (const auto& [id, removed] : replica.removed()) {
     Copyset& copyset = copysets.find_or_add(id);
     membership.forget(copyset);

@@ -91,7 +91,7 @@ ServerStatus StoreServer::status(bool with_copysets) const {
   out.blocks_headroom = parts.space.headroom.blocks();
   out.blocks_used = space_of(out.blocks_total - out.blocks_free - out.blocks_pending_free,
                              out.pages_total - out.pages_free - out.pages_pending_free, usage);
-  out.full = parts.space.local.is_full() && !parts.space.local.blocks_coming();
+  out.full = parts.space.local.lacks_space();
   out.wal_capacity_bytes = parts.wal->capacity_bytes();
   out.wal_used_bytes = parts.wal->used_bytes();
   out.wal_undrained_bytes = parts.flusher.unflushed_bytes();

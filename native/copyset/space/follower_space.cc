@@ -8,13 +8,6 @@
 
 namespace curve::copyset {
 
-namespace {
-
-// Within this time the followers have applied a discard too, and have reported its effect.
-constexpr uint64_t kHeardWithinNs = 1'000'000'000;
-
-}  // namespace
-
 void NewBlocks::add(Index index, uint64_t blocks) {
   if (blocks == 0) return;
   if (!entries_.empty() && entries_.back().index == index) {
@@ -87,7 +80,6 @@ uint64_t FollowerSpace::blocks_in_flight(const StoreId& member, uint64_t enough)
 
 SpaceVerdict FollowerSpace::majority_takes(const Copyset& copyset, uint64_t blocks) {
   const raft::Config& config = copyset.raft().config();
-  const bool just_freed = store_.now_ns() < local_.last_freed_ns() + kHeardWithinNs;
   const auto is_full = [this](const raft::Member& member) {
     return member.role == raft::MemberRole::kVoter && member.store != store_.id &&
            grant_of(member.store).blocks == 0;
@@ -95,7 +87,7 @@ SpaceVerdict FollowerSpace::majority_takes(const Copyset& copyset, uint64_t bloc
   // Without a full voter, a write that enters the log waits for a majority and not for space.
   const bool any_full =
       std::any_of(config.members.begin(), config.members.begin() + config.count, is_full);
-  size_t voters = 0, ready = 0, busy = 0, coming = 0;
+  size_t voters = 0, ready = 0, busy = 0;
   for (size_t i = 0; i < config.count; ++i) {
     const raft::Member& member = config.members[i];
     if (member.role != raft::MemberRole::kVoter) continue;
@@ -105,14 +97,7 @@ SpaceVerdict FollowerSpace::majority_takes(const Copyset& copyset, uint64_t bloc
       continue;
     }
     const replica::Room grant = grant_of(member.store);
-    if (grant.blocks == 0) {
-      coming += (grant.coming || just_freed) && store_.replica.peer_connection(member.store);
-      continue;
-    }
-    if (any_full && !copyset.raft().is_following(member.store)) {
-      ++coming;
-      continue;
-    }
+    if (grant.blocks == 0 || (any_full && !copyset.raft().is_following(member.store))) continue;
     const uint64_t enough = grant.blocks > blocks ? grant.blocks - blocks : 0;
     const uint64_t in_flight = blocks_in_flight(member.store, enough);
     (in_flight + blocks <= grant.blocks || in_flight == 0 ? ready : busy)++;
@@ -120,8 +105,7 @@ SpaceVerdict FollowerSpace::majority_takes(const Copyset& copyset, uint64_t bloc
   const size_t quorum = raft::quorum_of(voters);
   if (CURVE_MUTANT("r8_outrun_followers")) ready += busy;
   if (ready >= quorum) return SpaceVerdict::kOk;
-  if (ready + busy >= quorum) return SpaceVerdict::kWait;
-  return ready + busy + coming >= quorum ? SpaceVerdict::kComing : SpaceVerdict::kFull;
+  return ready + busy >= quorum ? SpaceVerdict::kWait : SpaceVerdict::kFull;
 }
 
 }  // namespace curve::copyset

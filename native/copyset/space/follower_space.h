@@ -5,7 +5,7 @@
 // share of half the reserve. A full store grants nothing. A leader keeps the new blocks in flight
 // to a store within that store's last grant. When the store becomes full, no leader can send more
 // than its share before an answer tells it so. The blocks that still arrive therefore fit in half
-// of the reserve.
+// of the reserve, and their cells in another eighth.
 //
 // The argument does not cover leader changes while the store fills up, or stores so small that one
 // write exceeds a share. FullStores frees a log that gets stuck all the same.
@@ -14,15 +14,15 @@
 #include <deque>
 #include <map>
 
-#include "native/copyset/space/local_space.h"
+#include "native/copyset/state/copyset.h"
+#include "native/copyset/state/store.h"
 
 namespace curve::copyset {
 
 enum class SpaceVerdict : uint8_t {
   kOk,
-  kWait,    // until followers have acknowledged the blocks in flight
-  kComing,  // full, but a checkpoint, a returning store or another leader may help
-  kFull,
+  kWait,  // until followers have acknowledged the blocks in flight
+  kFull,  // for now; shortage.h says what follows
 };
 
 // Counts the new blocks of a leader's entries by log index. Its size is bounded: when it is full,
@@ -46,8 +46,8 @@ class NewBlocks {
 
 class FollowerSpace {
  public:
-  FollowerSpace(const Store& store, const Copysets& copysets, const LocalSpace& local)
-      : store_(store), copysets_(copysets), local_(local) {}
+  FollowerSpace(const Store& store, const Copysets& copysets)
+      : store_(store), copysets_(copysets) {}
 
   // Whether a majority of the voters is certain to take so many new blocks.
   SpaceVerdict majority_takes(const Copyset& copyset, uint64_t blocks);
@@ -69,7 +69,6 @@ class FollowerSpace {
 
   const Store store_;
   const Copysets& copysets_;
-  const LocalSpace& local_;
   PerCopyset<NewBlocks> new_blocks_;
   std::map<StoreId, InFlight> in_flight_;
   uint64_t turn_ = 0;

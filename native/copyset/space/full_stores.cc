@@ -14,7 +14,7 @@ namespace {
 constexpr uint32_t kStuckLooks = 2, kLeftBehindLooks = 8;
 // A store that was made the leader for a read or a repair has this long for it.
 constexpr uint32_t kHandOverLooks = 4;
-// If no hand-over has succeeded by then, writes get ENOSPC. Old clients would retry for ever.
+// Writes wait for the hand-over, so from then on an unfit heir is better than none.
 constexpr uint32_t kHandOverLooksMax = 40;
 // Nobody reads while the others try in vain to elect a leader.
 constexpr uint64_t kResignAgainNs = 10'000'000'000;
@@ -110,23 +110,14 @@ void FullStores::hand_over(const Copyset& copyset, Followers followers) {
   // Leaders that hand over together should not all choose the same heir.
   for (size_t i = 0; i < followers.size(); ++i) {
     const raft::Progress& heir = followers[(mix64(copyset.id) + i) % followers.size()];
-    if (is_full(heir.store) || heir.probing || store_.replica.host().is_avoided(heir.store) ||
+    const bool is_avoided =
+        looks < kHandOverLooksMax && store_.replica.host().is_avoided(heir.store);
+    if (is_full(heir.store) || heir.probing || is_avoided ||
         copyset.raft().transfer_to(heir.store, store_.now_ns(), true) != Code::kOk)
       continue;
     ++store_.counters.handed_over;
     return;
   }
-}
-
-bool FullStores::heir_has_space(const Copyset& copyset) const {
-  if (!local_.is_full() || looks_[copyset].in_term.full >= kHandOverLooksMax) return false;
-  const raft::Config& config = copyset.raft().config();
-  const auto others = std::count_if(config.members.begin(), config.members.begin() + config.count,
-                                    [this](const auto& member) {
-                                      return member.role == raft::MemberRole::kVoter &&
-                                             member.store != store_.id && !is_full(member.store);
-                                    });
-  return static_cast<size_t>(others) >= quorum_in(copyset);
 }
 
 // Raft backfills a follower once the leader has forgotten the entry that it needs next.

@@ -22,8 +22,6 @@ class FullStores {
 
   void look();  // periodically
   void role_changed(const Copyset& copyset) { looks_[copyset].in_term = {}; }
-  // This leader is full, and is about to hand over to a majority that is not.
-  bool heir_has_space(const Copyset& copyset) const;
   // For how long the log has been blocked at one entry. 0: it is not blocked.
   uint64_t blocked_ns(const Copyset& copyset) const {
     return copyset.is_blocked() ? store_.now_ns() - looks_[copyset].blocked_since_ns : 0;

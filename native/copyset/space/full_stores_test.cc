@@ -29,8 +29,10 @@ struct FullReplica : LayeredSpine {
   }
   // The small store still has every entry afterwards.
   void fill_small_store() {
-    for (uint64_t at = 0; !servers[kSmall]->status(false).full; at += kBlockBytes)
+    for (uint64_t at = 0; !servers[kSmall]->status(false).full; at += kBlockBytes) {
       ASSERT_EQ(put(at, kBlockBytes / 2), Code::kOk);
+      checkpoint_all();  // reservations do not count
+    }
   }
   // The other two go on without the small store.
   void overfill_small_store() {
@@ -77,6 +79,25 @@ TEST_F(FullReplica, LetsOverwritesPassWritesThatWaitForAServer) {
   restart_server(1);
   run_until([] {}, [&] { return std::ranges::all_of(writes, &Io::ended); });
   for (const Io& write : writes) EXPECT_EQ(write.code, Code::kOk);
+  close_client();
+}
+
+TEST_F(FullReplica, CountsNoTimeOfAnOutageAgainstAWrite) {
+  start_under(0);
+  fill_small_store();
+  kill_server(1);
+  wait(kSecond);
+  Io write;
+  submit(write, kWrite, kUnwritten, filler(kSectorBytes));
+  wait(kSecond);
+  for (int store : {0, kSmall}) kill_server(store);
+  wait(2 * client_options.space_wait_ns);
+  for (int store : {0, kSmall}) restart_server(store);
+  wait(3 * kSecond);
+  EXPECT_FALSE(write.ended);
+  restart_server(1);
+  run_until([] {}, [&] { return write.ended; });
+  EXPECT_EQ(write.code, Code::kOk);
   close_client();
 }
 

@@ -35,7 +35,7 @@ struct FullPool : SimulatedSpine, testing::WithParamInterface<bool> {
   void expect_to_take(uint64_t headroom_blocks) {
     const uint64_t taken = fill(kBlockBytes);
     EXPECT_GE(taken, headroom_blocks);
-    EXPECT_LE(taken, headroom_blocks + kIoBytesMax / kBlockBytes);
+    EXPECT_LE(taken, headroom_blocks + kIoBytesMax / kBlockBytes + 1);
   }
   uint64_t open_headroom(VolumeId volume, bool automatic) {
     uint64_t least = UINT64_MAX;
@@ -89,6 +89,9 @@ TEST_P(FullPool, AutomaticOpeningsLeaveHalfToTheOperator) {
   fill(kPageApart);
   open_headroom(kVolume, true);
   EXPECT_GT(fill(kPageApart), 0u);
+  wait(kSecond);  // the headroom takes the few blocks that are left beside it
+  open_headroom(kVolume, true);
+  fill(kPageApart);
   open_headroom(kVolume, true);
   EXPECT_EQ(fill(kPageApart), 0u);
   open_headroom(kVolume, false);

@@ -1,8 +1,9 @@
 // LocalSpace says how many new blocks this store grants to the leaders that write to it, and
-// whether a full store is about to get blocks back (R8). follower_space.h explains the grants.
+// whether it lacks space (R8). follower_space.h explains the grants.
 //
-// Blocks that discards and deletions free can be reused only after a checkpoint (R5). Until then
-// the store is full, but clients are told to retry instead of getting ENOSPC.
+// A store is full if the largest write does not fit now. That often passes with the next flush,
+// because reservations are larger than what most writes take, and freed blocks wait for a
+// checkpoint (R5). The store lacks space only if it would be full even without all of those.
 #pragma once
 
 #include <algorithm>
@@ -11,20 +12,28 @@
 
 #include "native/base/mutant.h"
 #include "native/copyset/space/fence_space.h"
+#include "native/copyset/space/headroom.h"
 
 namespace curve::copyset {
 
 class LocalSpace {
  public:
-  LocalSpace(const Store& store, const FenceSpace& fences) : store_(store), fences_(fences) {}
+  LocalSpace(const Store& store, const FenceSpace& fences, const Headroom& headroom)
+      : store_(store), fences_(fences), headroom_(headroom) {}
 
   // A write is refused as a whole, so a full store may have a few blocks left.
   bool is_full() const { return store_.chunks.blocks_available() < kEntryBlocksMax; }
+  bool lacks_space() const {
+    if (CURVE_MUTANT("r8_reservations_count_as_data")) return is_full();
+    return store_.chunks.blocks_available_after_flush(headroom_.blocks(), headroom_.pages(),
+                                                      freed_in_flush_ + freed_since_flush_) <
+           kEntryBlocksMax;
+  }
   // The grant for each leader.
   replica::Room grant() const {
     const bool full = is_full();
     const uint32_t share = store_.chunks.blocks_kept() / 2 / std::bit_ceil(possible_leaders_);
-    return {full ? 0 : std::max(share, 1u), fences_.takes_more(), full && blocks_coming()};
+    return {full ? 0 : std::max(share, 1u), fences_.takes_more(), full && !lacks_space()};
   }
   // Whether a backfill may take one more block. A voter's leaves the half of the reserve that is
   // granted to leaders. A learner's stops well before the store is full.
@@ -43,36 +52,33 @@ class LocalSpace {
         static_cast<uint32_t>(std::max<size_t>(store_.replica.host().peers().size(), 1));
   }
 
-  // A discard or deletion that frees blocks was applied.
-  void blocks_freed() {
-    freed_since_flush_ = true;
+  // A discard was applied, and the flush will unmap at most so many blocks for it.
+  void blocks_freed(uint64_t count) {
+    if (count == 0) return;
+    freed_since_flush_ += count;
     freed_ns_ = store_.now_ns();
   }
-  // A write has reserved a whole block, and the flush may find that it needs only cells.
-  void reservation_may_shrink() { freed_since_flush_ = true; }
+  // Layers or a replica were dropped, which may free any number of blocks and pages.
+  void data_dropped() { blocks_freed(store_.chunks.blocks_total()); }
   uint64_t last_freed_ns() const { return freed_ns_; }
-  void flush_begins() { flush_frees_ |= std::exchange(freed_since_flush_, false); }
-  void flush_frees_blocks() { flush_frees_ = true; }
-  void flush_ends() { flush_frees_ = false; }
-  bool blocks_coming() const {
-    const chunkstore::Usage usage = store_.chunks.usage();
-    return freed_since_flush_ || flush_frees_ || usage.blocks_pending_free != 0 ||
-           usage.pages_pending_free != 0 || usage.blocks_taken != 0;  // taken: by direct writes
-  }
+  void flush_begins() { freed_in_flush_ += std::exchange(freed_since_flush_, 0); }
+  void flush_ends() { freed_in_flush_ = 0; }
 
   // A write or a backfill found no space, and a flush cycle may free some.
   void want_flush() { wants_flush_ = true; }
   bool take_flush_wish() { return std::exchange(wants_flush_, false) || grant().coming; }
 
  private:
-  static constexpr uint32_t kEntryBlocksMax = kIoBytesMax / kBlockBytes + 1;
+  // A write that is not aligned touches one more block, and may need one for cells.
+  static constexpr uint32_t kEntryBlocksMax = kIoBytesMax / kBlockBytes + 2;
   static constexpr uint64_t kClientsShare = 50;  // of the store, which a learner's backfill leaves
 
   const Store store_;
   const FenceSpace& fences_;
+  const Headroom& headroom_;
   uint32_t possible_leaders_ = 1;
-  uint64_t freed_ns_ = 0;
-  bool freed_since_flush_ = false, flush_frees_ = false, wants_flush_ = false;
+  uint64_t freed_ns_ = 0, freed_since_flush_ = 0, freed_in_flush_ = 0;
+  bool wants_flush_ = false;
 };
 
 }  // namespace curve::copyset

@@ -1,6 +1,7 @@
 #include "native/copyset/space/reservations.h"
 
 #include <algorithm>
+#include <bit>
 
 #include "native/base/log.h"
 #include "native/base/mutant.h"
@@ -140,29 +141,50 @@ SpaceVerdict Reservations::reserve_wanted(const Copyset& copyset, const RangeCom
     const uint8_t page = page_of_reserved(block);
     const bool new_page = !has_page(copyset, chunk, page);
     const uint32_t pages = new_page ? 1 : 0;
-    const bool reserved = (!followers_full && store_.chunks.reserve(1, pages)) ||
+    const bool packs = may_pack(copyset, range, block, asker);
+    const auto reserve = [&](bool into_reserve) {
+      return (!packs || asker.recovers ||
+              store_.chunks.reserve_cells(packable_ + 1, into_reserve)) &&
+             store_.chunks.reserve(1, pages, into_reserve);
+    };
+    const bool reserved = (!followers_full && reserve(false)) ||
                           headroom_.draw(range.volume, new_page) ||
-                          ((!leader || borrows) && store_.chunks.reserve(1, pages, true));
+                          ((!leader || borrows) && reserve(true));
     if (!reserved) {
+      release_cells(0);
       local_.want_flush();
-      const bool may_come =
-          local_.blocks_coming() || (leader && full_stores_.heir_has_space(copyset));
-      return may_come ? SpaceVerdict::kComing : SpaceVerdict::kFull;
+      return SpaceVerdict::kFull;
     }
     InChunk& in_chunk = held.chunks[chunk];
     in_chunk.blocks.set(block);
+    in_chunk.packable[block] = packs;
+    packable_ += packs;
     if (new_page) in_chunk.pages.set(page);
     ++held.blocks;
     held.pages += pages;
     if (leader) ++*asker.new_blocks;
   }
-  if (range.type == CommandType::kWrite && range.sectors <= chunkstore::kCellsMax &&
-      store_.chunks.packs() && copyset.layers.is_layered(chunk.volume))
-    local_.reservation_may_shrink();
   return SpaceVerdict::kOk;
 }
 
-bool Reservations::reserve_log(const Copyset& copyset, Index applied) {
+// The entry names a layer if its volume has had snapshots. The table of layers would not tell on a
+// follower, which may not have applied the cut yet. Recovery asks for whole blocks, and does so
+// before the store knows its features.
+bool Reservations::may_pack(const Copyset& copyset, const RangeCommand& range, uint32_t block,
+                            const Asker& asker) const {
+  if (range.type != CommandType::kWrite) return false;
+  if (range.layer == 0 && packed_sectors(store_, copyset, range.chunk_key(), block) == 0)
+    return false;
+  return asker.recovers ||
+         (store_.chunks.packs() && std::popcount(range.mask_in(block)) <= chunkstore::kCellsMax);
+}
+
+void Reservations::release_cells(size_t blocks) {
+  packable_ -= blocks;
+  store_.chunks.unreserve_cells_beyond(packable_);
+}
+
+bool Reservations::reserve_entries(const Copyset& copyset, Index applied, Asker asker) {
   bool enough = true;
   const Index last = copyset.raft().last_index();
   for (Index index = applied + 1; index <= last; ++index) {
@@ -170,25 +192,27 @@ bool Reservations::reserve_log(const Copyset& copyset, Index applied) {
     if (!entry || entry->type != raft::EntryType::kData) continue;
     const auto range = decode_range(entry->head);
     if (!range) continue;
-    enough &= reserve_range(copyset, *range, {}) == SpaceVerdict::kOk;
+    enough &= reserve_range(copyset, *range, asker) == SpaceVerdict::kOk;
     note_discards(copyset, *range, index);
   }
   return enough;
 }
 
 void Reservations::reserve_recovered(const Copyset& copyset) {
-  bool enough = reserve_log(copyset, copyset.applied);
+  const Asker asker{.recovers = true};
+  bool enough = reserve_entries(copyset, copyset.applied, asker);
   copyset.overlay.visit_blocks([&](const ChunkKey& chunk, uint32_t block) {
     RangeCommand range{.chunk = chunk.chunk,
                        .volume = chunk.volume,
                        .first_sector = block * kSectorsPerBlock,
-                       .sectors = kSectorsPerBlock};
+                       .sectors = kSectorsPerBlock,
+                       .layer = copyset.overlay.is_layered(chunk, block) ? chunk.volume : 0};
     if (copyset.overlay.active_has_data(chunk, block) &&
         !has_place(copyset, chunk, block, copyset.overlay.cover(chunk, block, {}).data))
-      enough &= reserve_range(copyset, range, {}) == SpaceVerdict::kOk;
+      enough &= reserve_range(copyset, range, asker) == SpaceVerdict::kOk;
     range.type = CommandType::kHole;
     if (copyset.overlay.active_has_holes(chunk, block))
-      enough &= reserve_range(copyset, range, {}) == SpaceVerdict::kOk;
+      enough &= reserve_range(copyset, range, asker) == SpaceVerdict::kOk;
   });
   if (!enough)
     base::log(base::LogLevel::kError, "recovered_writes_lack_space", {{"copyset", copyset.id}});
@@ -216,22 +240,26 @@ void Reservations::note_discard(const Copyset& copyset, const ChunkKey& chunk,
   pending.push_back(discard);
 }
 
-// Only a discard that leaves a block without data frees anything. After any other, a full store
-// stays full, and its clients must get ENOSPC.
 void Reservations::discard_applied(const Copyset& copyset, const RangeCommand& range) {
-  if ((range.type != CommandType::kWrite && frees_a_block(copyset, range.chunk_key(), range)) ||
-      (range.upper != 0 && frees_a_block(copyset, range.upper_key(), range)))
-    local_.blocks_freed();
+  if (range.type != CommandType::kWrite)
+    local_.blocks_freed(blocks_freed_by(copyset, range.chunk_key(), range));
+  if (range.upper != 0) local_.blocks_freed(blocks_freed_by(copyset, range.upper_key(), range));
 }
 
-bool Reservations::frees_a_block(const Copyset& copyset, const ChunkKey& chunk,
-                                 const RangeCommand& range) const {
+// Only a discard that leaves a block without data frees anything. After any other, a full store
+// stays full, and its clients must get ENOSPC. A block with holes counts because of its page.
+uint64_t Reservations::blocks_freed_by(const Copyset& copyset, const ChunkKey& chunk,
+                                       const RangeCommand& range) const {
+  const Blocks& reserved = held_[copyset].in(chunk).blocks;
+  uint64_t count = 0;
   for (uint32_t block = range.first_block(); block <= range.last_block(); ++block) {
-    if (range.mask_in(block) == UINT16_MAX ||
-        (may_be_unmapped(copyset, chunk, block) && !copyset.overlay.active_has_data(chunk, block)))
-      return true;
+    const auto stored = store_.chunks.coverage(copyset.id, chunk, static_cast<uint16_t>(block));
+    if (!reserved[block] && (range.type == CommandType::kHole ? stored.data : stored.all()) == 0)
+      continue;
+    count += range.mask_in(block) == UINT16_MAX || (may_be_unmapped(copyset, chunk, block) &&
+                                                    !copyset.overlay.active_has_data(chunk, block));
   }
-  return false;
+  return count;
 }
 
 void Reservations::batch_applied(const Copyset& copyset) {
@@ -294,6 +322,8 @@ void Reservations::block_flushed(const Copyset& copyset, const ChunkKey& chunk, 
   const bool created = store_.chunks.has_page({copyset.id, chunk, page_of(block)}) ||
                        CURVE_MUTANT("r8_page_of_other_blocks");
   const uint32_t pages = created && reserved.pages[page_of(block)] ? 1 : 0;
+  release_cells(reserved.packable[block]);
+  reserved.packable.reset(block);
   reserved.blocks.reset(block);
   if (created) reserved.pages.reset(page_of(block));
   --held.blocks;
@@ -357,6 +387,8 @@ void Reservations::release_unused_in(const Copyset& copyset, const ChunkKey& chu
   for (uint32_t page = 0; page < reserved.hole_pages.size(); ++page)
     if (reserved.hole_pages[page] && !is_used(stand_in_for(page))) reserved.hole_pages.reset(page);
   reserved.pages &= reserved.hole_pages | pages_of(reserved.blocks);
+  reserved.packable &= reserved.blocks;
+  release_cells((before.packable ^ reserved.packable).count());
   const auto blocks = static_cast<uint32_t>((before.blocks ^ reserved.blocks).count());
   const auto pages = static_cast<uint32_t>((before.pages ^ reserved.pages).count());
   held_[copyset].blocks -= blocks;
@@ -367,6 +399,7 @@ void Reservations::release_unused_in(const Copyset& copyset, const ChunkKey& chu
 void Reservations::release_all(const Copyset& copyset) {
   Held& held = held_[copyset];
   store_.chunks.unreserve(std::exchange(held.blocks, 0), std::exchange(held.pages, 0));
+  for (const auto& [chunk, reserved] : held.chunks) release_cells(reserved.packable.count());
   held.chunks.clear();
 }
 

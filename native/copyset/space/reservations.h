@@ -9,6 +9,9 @@
 //  - A packed block counts as unmapped, except for the sectors that have a cell. The flush may find
 //    that the write needs a whole block, and a restart before the checkpoint has to allow for that
 //    again. The reservation of a block that was packed therefore stays until the cycle ends.
+//  - A block that may be packed has cells reserved too. Whether it is packed then does not depend
+//  on
+//    how many blocks are reserved at its flush, so that equal data takes equal space on all stores.
 //  - The map page of a reserved block exists or is reserved too.
 //  - Likewise, each page in which an entry punches holes is kept, or is reserved with a block.
 //  - A leader stops at the store's reserve. Followers and recovery may use the reserve, and a
@@ -23,21 +26,15 @@
 #include <vector>
 
 #include "native/copyset/space/follower_space.h"
-#include "native/copyset/space/full_stores.h"
-#include "native/copyset/space/headroom.h"
+#include "native/copyset/space/local_space.h"
 #include "native/copyset/state/commands.h"
 
 namespace curve::copyset {
 
 class Reservations {
  public:
-  Reservations(const Store& store, LocalSpace& local, FollowerSpace& followers,
-               const FullStores& full_stores, Headroom& headroom)
-      : store_(store),
-        local_(local),
-        followers_(followers),
-        full_stores_(full_stores),
-        headroom_(headroom) {}
+  Reservations(const Store& store, LocalSpace& local, FollowerSpace& followers, Headroom& headroom)
+      : store_(store), local_(local), followers_(followers), headroom_(headroom) {}
 
   // The leader, before it appends a range. `new_blocks` grows by the blocks that this call
   // reserved. `pays_back`: the range belongs to a merge that frees as much space as it takes.
@@ -50,9 +47,13 @@ class Reservations {
   // A follower, before it appends a write or a discard. False: it must refuse the entry.
   bool reserve_as_follower(const Copyset& copyset, const RangeCommand& range, Index index);
   // Reserves for all entries behind `applied`. False: some found no space.
-  bool reserve_log(const Copyset& copyset, Index applied);
+  bool reserve_log(const Copyset& copyset, Index applied) {
+    return reserve_entries(copyset, applied, {});
+  }
   // At start-up, before any new write can take the space that the recovered writes had.
   void reserve_recovered(const Copyset& copyset);
+  // After that was done for all copysets, because writes can do without cells.
+  void reserve_recovered_cells() { (void)store_.chunks.reserve_cells(packable_, true); }
 
   void discard_applied(const Copyset& copyset, const RangeCommand& range);
   void batch_applied(const Copyset& copyset);
@@ -81,6 +82,7 @@ class Reservations {
   using Pages = std::bitset<chunkstore::kPagesPerChunk>;
   struct InChunk {
     Blocks blocks;
+    Blocks packable;  // of those
     Pages pages;
     Pages hole_pages;  // exist or are in `pages`, and stay so
   };
@@ -101,12 +103,17 @@ class Reservations {
   struct Asker {
     uint32_t* new_blocks = nullptr;  // null except on the leader
     bool pays_back = false;
+    bool recovers = false;
     bool reuses = false;  // a reservation that followers may not have
   };
 
   bool is_covered(const Copyset& copyset, const RangeCommand& write) const;
   SpaceVerdict reserve_range(const Copyset& copyset, const RangeCommand& range, Asker asker);
   SpaceVerdict reserve_wanted(const Copyset& copyset, const RangeCommand& range, Asker asker);
+  bool reserve_entries(const Copyset& copyset, Index applied, Asker asker);
+  bool may_pack(const Copyset& copyset, const RangeCommand& range, uint32_t block,
+                const Asker& asker) const;
+  void release_cells(size_t blocks);
   bool may_borrow(const Copyset& copyset) const;
   bool has_place(const Copyset& copyset, const ChunkKey& chunk, uint32_t block,
                  uint16_t mask) const;
@@ -117,17 +124,17 @@ class Reservations {
   static Pages pages_of(const Blocks& blocks);
   void note_discards(const Copyset& copyset, const RangeCommand& range, Index index);
   void note_discard(const Copyset& copyset, const ChunkKey& chunk, const Discard& discard);
-  bool frees_a_block(const Copyset& copyset, const ChunkKey& chunk,
-                     const RangeCommand& range) const;
+  uint64_t blocks_freed_by(const Copyset& copyset, const ChunkKey& chunk,
+                           const RangeCommand& range) const;
   bool may_be_unmapped(const Copyset& copyset, const ChunkKey& chunk, uint32_t block) const;
   bool has_page(const Copyset& copyset, const ChunkKey& chunk, uint8_t page) const;
 
   const Store store_;
   LocalSpace& local_;
   FollowerSpace& followers_;
-  const FullStores& full_stores_;
   Headroom& headroom_;
   PerCopyset<Held> held_;
+  uint64_t packable_ = 0;         // reserved blocks of all copysets that may be packed
   std::vector<uint32_t> wanted_;  // the blocks for reserve_wanted()
 };
 

@@ -2,7 +2,9 @@
 // write or a fence that it cannot keep (R8).
 #pragma once
 
+#include "native/copyset/space/full_stores.h"
 #include "native/copyset/space/reservations.h"
+#include "native/copyset/space/shortage.h"
 #include "native/copyset/space/wait_queue.h"
 
 namespace curve::copyset {
@@ -11,11 +13,12 @@ class Space {
  public:
   Space(const Store& store, const Copysets& copysets)
       : fences(store, copysets),
-        local(store, fences),
-        followers(store, copysets, local),
-        full_stores(store, copysets, local),
         headroom(store),
-        reservations(store, local, followers, full_stores, headroom),
+        local(store, fences, headroom),
+        shortage(store, local),
+        followers(store, copysets),
+        full_stores(store, copysets, local),
+        reservations(store, local, followers, headroom),
         queue(store, fences) {}
 
   // Called each turn. Returns true if a flush cycle should run now to free space.
@@ -36,13 +39,15 @@ class Space {
     fences.release(copyset, UINT64_MAX);
     reservations.forget_discards(copyset);
     followers.forget(copyset);
+    local.data_dropped();
   }
 
   FenceSpace fences;
+  Headroom headroom;
   LocalSpace local;
+  Shortage shortage;
   FollowerSpace followers;
   FullStores full_stores;
-  Headroom headroom;
   Reservations reservations;
   WaitQueue queue;
 
