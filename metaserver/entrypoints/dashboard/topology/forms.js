@@ -38,7 +38,7 @@ export const drain = (called, storeId) => ({
   title: `Drain ${called}`,
   explanation: "Its replicas move to other disks, so that it can be removed.",
   fields: html`
-    <${Choice} name="risk" label="Go on even if two replicas would then share a failure domain" />`,
+    <${Choice} name="risk" label="Narrow the failure domain of each pool that would lack one" />`,
   verb: "Drain",
   async submit({ risk }) {
     await api.drain(storeId, Boolean(risk));
