@@ -439,6 +439,7 @@ void State::finish_checkpoint() {
       sectors_per_dirty_page += static_cast<double>(c.pages_read) /
                                 static_cast<double>(std::max(c.pages_read, c.pages_changed));
     root_slot = 1 - root_slot;
+    root_body_bytes = c.body_bytes;
     blobs = std::move(c.blobs);
     blob_bytes = c.blob_bytes;
     c.phase = Phase::kFree;

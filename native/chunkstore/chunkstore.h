@@ -234,6 +234,19 @@ struct CheckRootsOp : io::Op {  // result: 0, -EILSEQ (the durable root is damag
   class ChunkStore* store = nullptr;
 };
 
+// Reads or durably writes whole sectors of the annex (annex.cc). The result is 0, -EINVAL (out of
+// range), -ENOSPC (a root needs the annex), -EAGAIN (try again shortly), or the device's error.
+struct AnnexOp : io::Op {
+  bool is_write = false;
+  uint32_t slot = 0;  // 0, 1
+  uint64_t offset_bytes = 0;
+  std::span<std::byte> bytes;  // 4 KiB-aligned
+  // of the store:
+  io::FileOp file_op;
+  iovec iov{};
+  class ChunkStore* store = nullptr;
+};
+
 // Reads both copies of one segment of the delta log. The result is 0, -EILSEQ (the next checkpoint
 // replaces the segment), or -ENOENT (no segment is left).
 struct CheckLogOp : io::Op {
@@ -429,6 +442,10 @@ class ChunkStore {
   // root, for which another checkpoint is needed then.
   void check_roots(CheckRootsOp* op);
   void check_log(CheckLogOp* op);
+
+  uint64_t annex_bytes() const;  // of each slot
+  void access_annex(AnnexOp* op);
+  bool annex_running() const;
 
   // Iteration in order (copyset, volume, chunk, page), for sync, scrub, block status. Stable
   // against changes between calls.

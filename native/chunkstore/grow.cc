@@ -1,5 +1,5 @@
 // Growing a store while it is opened (docs/formats/store.md, "Growth"). No block and no page moves:
-// only the durable root is copied, to the new end of the store. Everything here may block.
+// only the durable root and the annex are copied, to the new end. Everything here may block.
 //
 // Invariant (R5): each superblock names a complete checkpoint at any moment. The new roots lie
 // behind all that the old geometry uses, and are durable before a superblock names them.
@@ -64,7 +64,19 @@ Outcome ChunkStore::State::prepare_growth(const Superblock& grown, const Geometr
   if (const int error = file.allocate_sync(std::max(grown.bytes, file.size_bytes())))
     return Error{Code::kNoSpace, path + " cannot have " + std::to_string(grown.bytes) +
                                      " bytes: " + std::strerror(-error)};
+  for (uint32_t slot = 0; slot < 2; ++slot) copy_annex(to, slot);  // first: the root may need it
   return copy_root(to);
+}
+
+// An error ends the copy but not the growth, because the owner verifies what it reads there.
+void ChunkStore::State::copy_annex(const Geometry& to, uint32_t slot) {
+  Aligned part(kScanBytes);
+  for (uint64_t at = 0; at < geometry.annex_bytes(); at += kScanBytes) {
+    const auto bytes = part.span().first(std::min(kScanBytes, geometry.annex_bytes() - at));
+    if (file.read_sync(geometry.annex_offset(slot) + at, bytes) != 0) return;
+    if (std::ranges::all_of(bytes, [](std::byte each) { return each == std::byte{0}; })) return;
+    if (file.write_sync(to.annex_offset(slot) + at, bytes) != 0) return;
+  }
 }
 
 // The other slot is cleared, because an interrupted growth may have left an older root there.

@@ -6,6 +6,7 @@
 // area, features) at the format and of the present bytes, so a superblock cannot lie about it.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -33,6 +34,7 @@ inline constexpr uint32_t kStructBytes = 4096;  // superblock, root header copy,
 inline constexpr uint32_t kRootHeaderBytes = 2 * kStructBytes;  // two copies, one write
 inline constexpr uint64_t kStoreBytesMin = 16ull << 20;
 inline constexpr uint64_t kBlobBytesMin = 1ull << 20, kBlobBytesMax = 512ull << 20;
+inline constexpr uint64_t kAnnexBytesMax = 48ull << 20;
 
 // Feature bits of the superblock. A store with a bit that is not known here is refused.
 inline constexpr uint64_t kFeatureMapExtents = 1;  // map_extents.h
@@ -187,6 +189,10 @@ struct Geometry {
   uint32_t first_page_of(uint32_t extent) const { return pages + extent * kPagesPerExtent; }
   uint32_t pages_max() const { return first_page_of(extents_max); }
   uint64_t root_offset(uint32_t slot) const { return roots_offset + slot * root_bytes; }
+  uint64_t annex_bytes() const {
+    return std::min(blob_bytes / 2 / kStructBytes * kStructBytes, kAnnexBytesMax);
+  }
+  uint64_t annex_offset(uint32_t slot) const { return root_offset(slot + 1) - annex_bytes(); }
   uint64_t page_offset(uint32_t number, uint32_t slot) const {
     return pages_offset + (static_cast<uint64_t>(slot) * pages + number) * kStructBytes;
   }

@@ -351,6 +351,7 @@ Outcome State::read_root_body(const RootHeader& header, uint64_t offset) {
       return io_error(path, "cannot read the body of the checkpoint root", offset + at, error);
   }
   const auto content = body.span().first(header.body_bytes);
+  root_body_bytes = header.body_bytes;
   if (const uint32_t crc = base::crc32c(content); crc != header.body_crc)
     return damage(path, "body of checkpoint root " + std::to_string(version), offset,
                   "checksum " + hex(header.body_crc), "checksum " + hex(crc));

@@ -128,6 +128,8 @@ struct ChunkStore::State {
   uint64_t pages_reserved = 0, pages_kept = 0;
   uint64_t version = 0;    // of the durable root
   uint32_t root_slot = 0;  // where it is
+  uint64_t root_body_bytes = 0;
+  uint32_t annex_ops = 0;  // in flight
   std::vector<GroupBlob> blobs;
   uint64_t blob_bytes = 0;
   bool blobs_large = false;  // and that was logged
@@ -194,6 +196,10 @@ struct ChunkStore::State {
   bool repairing(const BlockId& block);
   static void on_repair(io::Op* file_op);
   void finish_repair(RepairOp* op);
+
+  // annex.cc
+  int32_t annex_obstacle() const;
+  static void on_annex(io::Op* file_op);
 
   // slot_fetch.cc
   SlotFetch& fetch_of(Page& page);
@@ -264,6 +270,7 @@ struct ChunkStore::State {
   Result<bool> grow(const Growth& growth);  // true: the store must be opened anew
   Outcome prepare_growth(const Superblock& grown, const Geometry& to);
   Outcome copy_root(const Geometry& to);
+  void copy_annex(const Geometry& to, uint32_t slot);
 };
 
 // Writes the sectors of `mask` to op->to, with one operation for each run.

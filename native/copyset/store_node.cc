@@ -352,6 +352,21 @@ void StoreNode::set_limits(const SyncLimits& limits) {
   state_->thread->call([this, limits] { state_->server->set_limits(limits); });
 }
 
+uint64_t StoreNode::access_annex(bool is_write, uint32_t slot, uint64_t offset_bytes,
+                                 std::string bytes) {
+  const uint64_t ticket = state_->next_ticket++;
+  state_->thread->call([=, this, bytes = std::move(bytes)]() mutable {
+    const auto done = [this, ticket](int32_t result, std::string read) {
+      state_->events.push({.type = StoreEventType::kAnnexDone,
+                           .ticket = ticket,
+                           .result = result,
+                           .bytes = std::move(read)});
+    };
+    state_->server->access_annex(is_write, slot, offset_bytes, std::move(bytes), done);
+  });
+  return ticket;
+}
+
 void StoreNode::checkpoint() {
   state_->thread->call([this] { state_->server->checkpoint_now([](Code) {}); });
 }

@@ -25,6 +25,7 @@ enum class StoreEventType : uint8_t {
   kLayersDone,
   kFeaturesDone,  // `applied`: enabled
   kMissed,        // has no ticket
+  kAnnexDone,
 };
 struct StoreEvent {
   StoreEventType type = StoreEventType::kStopped;
@@ -42,6 +43,8 @@ struct StoreEvent {
   TraceReport trace = {};   // kTraceDone
   WriteOffOutcome write_off = {};
   std::vector<Miss> misses = {};
+  int32_t result = 0;  // kAnnexDone: 0 or -errno
+  std::string bytes = {};
 };
 
 class StoreNode {
@@ -89,6 +92,7 @@ class StoreNode {
   void set_limits(const SyncLimits& limits);
   uint64_t open_headroom(VolumeId volume, uint64_t duration_ns, bool automatic);
   IoCounters take_io_counters(ByCopyset by);
+  uint64_t access_annex(bool is_write, uint32_t slot, uint64_t offset_bytes, std::string bytes);
   void checkpoint();  // soon
   ServerStatus status(bool with_copysets);
   uint64_t mapped_blocks(VolumeId volume);

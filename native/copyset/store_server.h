@@ -98,6 +98,10 @@ class StoreServer {
   // Returns how many blocks the volume may take from the headroom (space/headroom.h).
   uint64_t open_headroom(VolumeId volume, uint64_t duration_ns, bool automatic);
   IoCounters take_io_counters(ByCopyset by);  // frontend/io_meter.h
+  // The annex of the chunk store (chunkstore/annex.cc). A read returns as many bytes as `bytes`
+  // has. `done` gets 0 or -errno, as AnnexOp says.
+  void access_annex(bool is_write, uint32_t slot, uint64_t offset_bytes, std::string bytes,
+                    std::function<void(int32_t, std::string)> done);
   void checkpoint_now(std::function<void(Code)> done);
   // Begins a pass now, or goes on with the one that runs; 0: at the rate of the options.
   void scrub(uint64_t bytes_per_second);

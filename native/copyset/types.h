@@ -236,6 +236,7 @@ struct ServerStatus {
   uint64_t wal_capacity_bytes = 0, wal_used_bytes = 0;
   uint64_t wal_undrained_bytes = 0, overlay_blocks = 0;  // log and blocks that wait for their place
   uint64_t fence_bytes = 0, fence_bytes_max = 0;  // in a checkpoint; more volumes are refused then
+  uint64_t annex_bytes = 0;                       // of each slot
   uint64_t wal_start_position = 0, wal_head_position = 0, wal_sequence = 0;  // docs/formats/wal.md
   uint64_t features = 0;                                                     // enabled
   uint64_t layers = 0, layers_to_merge = 0;                                  // of all replicas

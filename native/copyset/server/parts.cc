@@ -167,7 +167,8 @@ void StoreServer::Parts::on_stop_timer() {
 void StoreServer::Parts::check_stopped() {
   if (!stopped_) return;
   if (!reader.idle() || !flusher.idle() || !repair.idle() || wal->busy() || !scrubber.idle() ||
-      !listener.idle() || !fitness.idle() || !replica.idle() || chunks->discard_running())
+      !listener.idle() || !fitness.idle() || !replica.idle() || chunks->discard_running() ||
+      chunks->annex_running())
     return store.loop.arm(&stop_timer_, store.now_ns() + kStopPollNs);
   store.loop.disarm(&stop_timer_);
   store.loop.remove_turn_hook(&hook_);

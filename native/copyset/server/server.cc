@@ -2,6 +2,8 @@
 // it.
 #include <malloc.h>
 
+#include <cerrno>
+#include <cstring>
 #include <utility>
 
 #include "native/copyset/server/parts.h"
@@ -221,6 +223,29 @@ uint64_t StoreServer::open_headroom(VolumeId volume, uint64_t duration_ns, bool 
 
 IoCounters StoreServer::take_io_counters(ByCopyset by) {
   return parts_->frontend.take_io_counters(by);
+}
+
+void StoreServer::access_annex(bool is_write, uint32_t slot, uint64_t offset_bytes,
+                               std::string bytes, std::function<void(int32_t, std::string)> done) {
+  struct Call : chunkstore::AnnexOp {
+    base::Buffer buffer;
+    std::function<void(int32_t, std::string)> answer;
+  };
+  if (bytes.empty() || bytes.size() > kIoBytesMax) return done(-EINVAL, {});
+  auto call = std::make_unique<Call>();
+  call->buffer = parts_->store.pool.take(bytes.size());
+  call->answer = std::move(done);
+  call->is_write = is_write;
+  call->slot = slot;
+  call->offset_bytes = offset_bytes;
+  call->bytes = call->buffer.span();
+  if (is_write) std::memcpy(call->buffer.data(), bytes.data(), bytes.size());
+  call->done = [](io::Op* op) {
+    const std::unique_ptr<Call> ended(static_cast<Call*>(op));
+    const size_t read = ended->is_write || ended->result != 0 ? 0 : ended->buffer.size();
+    ended->answer(ended->result, {reinterpret_cast<const char*>(ended->buffer.data()), read});
+  };
+  parts_->chunks->access_annex(call.release());
 }
 
 void StoreServer::checkpoint_now(std::function<void(Code)> done) {

@@ -98,6 +98,7 @@ ServerStatus StoreServer::status(bool with_copysets) const {
   out.overlay_blocks = parts.copysets.overlay_pool().used();
   out.fence_bytes = parts.space.fences.used_bytes();
   out.fence_bytes_max = parts.space.fences.bytes_max();
+  out.annex_bytes = parts.chunks->annex_bytes();
   out.map_written_bytes = usage.map_written_bytes;
   out.map_read_bytes = usage.map_read_bytes;
   out.checksum_cache_used_bytes = usage.cache_bytes;
