@@ -9,8 +9,10 @@ import asyncio
 import os
 import socket
 from collections.abc import Callable
+from functools import cached_property
 from typing import Any
 
+from chunkserver.metadata_copy import MetadataCopy
 from chunkserver.ports import CopysetsDone, IdOrder, VolumePart
 from chunkserver.report import leaders, report_for_people
 from chunkserver.store import Store
@@ -385,6 +387,30 @@ class AdminServicer(ChunkserverAdminServicer):
                 for name, numbers in report["stages"].items()
             ],
         )
+
+    async def ReadMetadataCopy(
+        self, request: pb.ReadMetadataCopyRequest, _: Any
+    ) -> pb.MetadataCopy:
+        self._check(request.header, request.store_id)
+        if not request.with_content:
+            return pb.MetadataCopy(stamp=await self._metadata_copy.stamp())
+        stamp, content = await self._metadata_copy.read()
+        return pb.MetadataCopy(stamp=stamp, content=content)
+
+    async def WriteMetadataCopy(
+        self, request: pb.WriteMetadataCopyRequest, _: Any
+    ) -> pb.MetadataCopy:
+        self._check(request.header, request.store_id)
+        copy = request.copy
+        await self._metadata_copy.write(
+            request.expected_stamp, copy.stamp, copy.content, appends=request.appends
+        )
+        return pb.MetadataCopy(stamp=copy.stamp)
+
+    @cached_property
+    def _metadata_copy(self) -> MetadataCopy:
+        native = self._store.native
+        return MetadataCopy(self._store, native.store_id, native.status().get("annex_bytes", 0))
 
     def _check(self, header: common_pb2.RequestHeader, store_id: bytes) -> None:
         """R1: an order is for one store, not for whoever listens at its address."""

@@ -43,6 +43,15 @@ class CopysetsDone:
 
 
 @dataclass(frozen=True, slots=True)
+class AnnexDone:
+    """Answer to `read_annex` and `write_annex`."""
+
+    ticket: int
+    errno: int  # 0, or as AnnexOp in native/chunkstore/chunkstore.h says
+    data: bytes
+
+
+@dataclass(frozen=True, slots=True)
 class FeaturesDone:
     """Answer to `enable_features`."""
 
@@ -164,6 +173,7 @@ class Stopped:
 
 StoreAnswer = (
     CopysetsDone
+    | AnnexDone
     | FeaturesDone
     | FormDone
     | MembersDone
@@ -284,6 +294,14 @@ class NativeStore(Protocol):
         listed_through: int,
     ) -> int:
         """Takes the fields of an IdOrder. Ticket, then LayersDone."""
+        ...
+
+    def read_annex(self, slot: int, offset_bytes: int, size_bytes: int) -> int:
+        """Whole sectors, and at most 1 MiB. Ticket, then AnnexDone."""
+        ...
+
+    def write_annex(self, slot: int, offset_bytes: int, data: bytes) -> int:
+        """Whole sectors, and at most 1 MiB. Ticket, then AnnexDone once they are durable."""
         ...
 
     def enable_features(self, features: int) -> int:

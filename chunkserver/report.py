@@ -13,6 +13,7 @@ A NativeStatus has these keys, `copysets` apart from the rest (ids are UUIDs: 16
   reverted_at_ms: when the store was last found in an earlier state (R19), else 0,
   unfitness: the fields of the message Unfitness; `cause` is "" while the store is fit to lead,
   growth_obstacle: why the store has not grown as asked, else "",
+  annex_bytes: the size of each of the annex's two slots,
   counters: {name: number that only rises}, gauges: {name: number},
   latency: {operation: {"buckets_us": [upper bounds], "counts": [one more than bounds],
             "sum_us": number}}, for read and write (from frame to answer, where this store leads),
@@ -68,6 +69,7 @@ def store_report(status: dict[str, Any]) -> pb.StoreReport:
         reverted_at_ms=int(status.get("reverted_at_ms", 0)),
         unfitness=unfitness if unfitness.get("cause") else None,
         growth_obstacle=str(status.get("growth_obstacle", "")),
+        annex_bytes=int(status.get("annex_bytes", 0)),
         unreadable=status.get("unreadable", {}).get("ranges", ()),
     )
 

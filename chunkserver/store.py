@@ -17,6 +17,7 @@ from chunkserver.devices import check_devices, check_empty, device_bytes
 from chunkserver.lost import has_used_log, was_served
 from chunkserver.native import extension
 from chunkserver.ports import (
+    AnnexDone,
     CheckDone,
     CopysetsDone,
     FeaturesDone,
@@ -249,6 +250,18 @@ class Store:
         if not done.enabled:
             raise UnavailableError("The store could not write a checkpoint.", "See its log.")
 
+    async def read_annex(self, slot: int, offset_bytes: int, size_bytes: int) -> AnnexDone:
+        """Raises CurveError."""
+        ticket = self.native.read_annex(slot, offset_bytes, size_bytes)
+        done: AnnexDone = await self._ticket(ticket, None)
+        return done
+
+    async def write_annex(self, slot: int, offset_bytes: int, data: bytes) -> AnnexDone:
+        """Waits until the write ends or the store fails, so that no later one overtakes it."""
+        ticket = self.native.write_annex(slot, offset_bytes, data)
+        done: AnnexDone = await self._ticket(ticket, None)
+        return done
+
     async def change_layers(
         self, step: str, items: list[LayerItem], hold_id: int, hold_ms: int, version: int
     ) -> CopysetsDone:
@@ -325,7 +338,7 @@ class Store:
             self.native.cancel(ticket)
             raise
 
-    async def _ticket(self, ticket: int, seconds: float = _ORDER_SECONDS) -> Any:
+    async def _ticket(self, ticket: int, seconds: float | None = _ORDER_SECONDS) -> Any:
         if self.failure:
             raise UnavailableError(f"The chunkserver serves nothing: {self.failure}.")
         future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
@@ -372,6 +385,8 @@ class Store:
         match name:
             case "FormDone":
                 self._answer(FormDone(*fields))
+            case "AnnexDone":
+                self._answer(AnnexDone(*fields))
             case "FeaturesDone":
                 self._answer(FeaturesDone(*fields))
             case "FenceDone" | "DeleteDone" | "LayersDone":

@@ -114,3 +114,11 @@ LOG_BYTES_MAX = 16 * 1024**3  # by default: memory and the time of a start grow 
 def log_bytes(store_bytes: int) -> int:
     """Of a store's log where nothing else is said, on top of the store: a tenth, up to 16 GiB."""
     return min(max(store_bytes // 10, 256 * 1024**2), LOG_BYTES_MAX)
+
+
+METADATA_STAMP_BYTES = 56
+
+
+def metadata_record_bytes(payload_bytes: int) -> int:
+    """What one write of the metadata's copy takes in a store: whole sectors, with its header."""
+    return -(-(44 + METADATA_STAMP_BYTES + payload_bytes) // SECTOR_BYTES) * SECTOR_BYTES

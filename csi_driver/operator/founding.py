@@ -44,6 +44,7 @@ from curve_py.user_files import decode_text
 METASERVER_HTTP_PORT = 7301
 HAS_LOG = "has a log"
 _FOUNDERS = "founders"
+RESTORING = "restoring"  # the ids that may start with --restore (restoring.py)
 _SUCCESSORS = "curve.storage/successors"  # on volumes
 _log = logging.getLogger(__name__)
 
@@ -171,7 +172,8 @@ class Founding:
         self.release.api.create(ConfigMap(metadata=metadata, data=data))
 
     def _copy_successors(self, record: ConfigMap, claims: Sequence[PersistentVolumeClaim]) -> None:
-        successors = {key: each for key, each in (record.data or {}).items() if key != _FOUNDERS}
+        entries = (record.data or {}).items()
+        successors = {key: each for key, each in entries if key not in (_FOUNDERS, RESTORING)}
         text = json.dumps(successors, sort_keys=True)
         for claim in claims if successors else ():
             assert claim.metadata

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 PROGRAM = "curve-operator"
 NOT_A_FOUNDER = 3
 _POOL_SECONDS = 600.0
+_RESTORE_SECONDS = 60
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -99,6 +100,8 @@ def _parser() -> argparse.ArgumentParser:
         "--accept-risk", action="store_true", help="also if two replicas would then share a node"
     )
 
+    _add_restore(verbs)
+
     promote = verbs.add_parser(
         "promote", help="promote a namespace's mirrors, and print their volumes and claims"
     )
@@ -139,6 +142,19 @@ def _parser() -> argparse.ArgumentParser:
     for flag in ("disk-class", "quota", "overcommit", "trash-time", "locality"):
         pool.add_argument(f"--{flag}")
     return parser
+
+
+def _add_restore(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
+    restore = verbs.add_parser(
+        "restore-metadata", help="start new metaservers, and restore the metadata from the stores"
+    )
+    restore.set_defaults(verb=_restore_metadata)
+    for flag, meaning in (
+        ("--dry-run", "start the metaservers, but only print the report"),
+        ("--allow-missing", "go on without chunkservers that are down"),
+        ("--accept-loss", "also delete claims that may still have a metaserver's log"),
+    ):
+        restore.add_argument(flag, action="store_true", help=meaning)
 
 
 def _add_checks(
@@ -265,6 +281,36 @@ def _replace_node(given: argparse.Namespace) -> int:
     print(f"The data on {given.node} is given up.")
     if pods:
         print(f"{', '.join(pods)} start with empty claims. `curve health` shows the progress.")
+    return 0
+
+
+def _restore_metadata(given: argparse.Namespace) -> int:
+    api = _kubernetes()
+    import httpx2
+
+    from csi_driver.operator.release import Release
+    from csi_driver.operator.restoring import Restore
+    from curve_py.access.credential import Credential
+    from curve_py.proto.restore_pb2 import RestoreMetadataRequest
+    from curve_py.rules.restore_report import STORES, report_lines
+    from curve_py.service.meta_client import MetaClient
+
+    if "OPERATOR_RELEASE" not in (known := os.environ):
+        raise ConfigError("This is not the operator's Pod.", "Run the command there.")
+    release = Release(api, known["OPERATOR_NAMESPACE"], known["OPERATOR_RELEASE"], "", 0)
+    addresses = parse_addresses(known["CURVE_METASERVERS"].split(","))
+    record, ids = known["OPERATOR_RECORD"], known["OPERATOR_METASERVER_IDS"].split()
+    request = RestoreMetadataRequest(
+        wait_seconds=_RESTORE_SECONDS, dry_run=given.dry_run, allow_missing=given.allow_missing
+    )
+    with MetaClient(addresses, Credential.load(known["CURVE_SECRET_FILE"])) as client:
+        restore = Restore(release, client, addresses, record, ids, partial(print, flush=True))
+        try:
+            report = restore.run(request, given.accept_loss)
+        except httpx2.HTTPError as error:
+            problem = f"A call of the Kubernetes API failed: {error}"
+            raise UnavailableError(problem, "Repeat the command.") from None
+    print("\n".join(report_lines(report, STORES, given.dry_run)))
     return 0
 
 

@@ -126,6 +126,8 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         uint64_t config_index
         WriteOffOutcome write_off
         vector[Miss] misses
+        int result
+        string bytes
     cdef cppclass SyncLimits:
         SyncLimits()
         uint64_t bytes_per_second
@@ -184,7 +186,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         uint64_t blocks_used, blocks_headroom
         cbool full
         uint64_t wal_capacity_bytes, wal_used_bytes, wal_undrained_bytes, overlay_blocks
-        uint64_t fence_bytes, fence_bytes_max, features, layers, layers_to_merge, load_waits
+        uint64_t fence_bytes, fence_bytes_max, annex_bytes, features, layers, layers_to_merge, load_waits
         uint64_t map_written_bytes, delta_log_bytes, longest_turn_ns
         uint64_t map_read_bytes, checksum_cache_used_bytes, checksum_hits, checksum_misses
         cbool direct_io, wal_torn_tail, wal_damaged
@@ -221,6 +223,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         uint64_t change_ids(const IdOrder& order)
         uint64_t delete_volume(uint64_t volume, vector[uint64_t] copysets)
         uint64_t enable_features(uint64_t features)
+        uint64_t access_annex(bint is_write, uint32_t slot, uint64_t offset_bytes, string data)
         uint64_t change_layers(const LayerOrder& order)
         optional[vector[LayerName]] layer_names(uint64_t copyset)
         optional[uint64_t] freed_blocks(uint64_t copyset, uint64_t snapshot)
@@ -479,6 +482,7 @@ cdef class StoreStatus:
             },
             "record_bytes": status.fence_bytes, "record_bytes_max": status.fence_bytes_max,
             "features_supported": kFeaturesSupported, "features_enabled": status.features,
+            "annex_bytes": status.annex_bytes,
             "unreadable": _unreadable(status.unreadable),
             "scrub": {
                 "running": bool(status.scrub.running), "bytes_per_second": status.scrub.bytes_per_second,
@@ -708,6 +712,8 @@ cdef class StoreServer:
                 out.append(("FeaturesDone", events[i].ticket, bool(events[i].applied)))
             elif kind == 12:
                 out.append(("Missed", _misses(events[i].misses)))
+            elif kind == 13:
+                out.append(("AnnexDone", events[i].ticket, -events[i].result, events[i].bytes))
             else:
                 out.append(("Stopped", events[i].error.decode() or None))
         return out
@@ -756,6 +762,12 @@ cdef class StoreServer:
         cdef vector[uint64_t] copyset_ids = copysets, dead_ids = dead, live_ids = live
         cdef int number = _ID_STEPS[step]
         return self._open().change_ids(id_order(number, version, copyset_ids, dead_ids, live_ids, listed_through))
+
+    def read_annex(self, uint32_t slot, uint64_t offset_bytes, size_t size_bytes):
+        return self._open().access_annex(False, slot, offset_bytes, string(size_bytes, <char>0))
+
+    def write_annex(self, uint32_t slot, uint64_t offset_bytes, bytes data):
+        return self._open().access_annex(True, slot, offset_bytes, data)
 
     def enable_features(self, uint64_t features):
         return self._open().enable_features(features)

@@ -26,7 +26,7 @@ def set_up_chunkserver(host: Host, disk: DiskRecord, disk_class: str) -> None:
     identity_file = store / "identity.json"
     if not disk.initialized:
         # Older metaservers would not keep the replicas apart. The chunkserver checks that too.
-        if disk.store_count > 1 and not _awaits_start(host):
+        if disk.store_count > 1 and not (host.awaits_restore or _awaits_start(host)):
             host.cluster.enable_feature(GUARDS.name)
         verb = "Taking back the store on" if disk.taken_back else "Formatting"
         host.note(f"{verb} {disk.path} for {disk.service}.")

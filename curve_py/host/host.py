@@ -28,6 +28,7 @@ class Host:
     record: HostRecord
     cluster: Cluster
     note: Callable[[str], None]  # tells the operator what is happening
+    awaits_restore: bool = False  # the metaservers know of no other service yet
 
     def save(self) -> None:
         self.record.save(self.layout.record_file)
@@ -39,7 +40,7 @@ class Host:
 
     def wait_for(self, service: str, is_up: Callable[[], object]) -> None:
         deadline, cause = time.monotonic() + WAIT_SECONDS, ""
-        while self.services.uses_systemd:
+        while self.services.uses_systemd and (service == "metaserver" or not self.awaits_restore):
             try:
                 if is_up():
                     return

@@ -108,11 +108,12 @@ def set_up_metaserver(
             host.save()
             return
         host.note(f"Setting up the metaserver at {listen['grpc_listen']}.")
+        host.services.disable("metaserver")  # the unit of a lost one keeps trying to start
         host.services.own_directory(log.parent)
         if warning := copy_on_write_warning(log.parent):
             host.note(f"Warning: {warning}")
         host.services.write_settings("metaserver", keys, f"\n{members}")
-        flag = "--bootstrap" if own.founds_cluster else "--join"
+        flag = "--restore" if own.restores else "--bootstrap" if own.founds_cluster else "--join"
         host.services.initialize("metaserver", flag, log, WAIT_SECONDS)
     elif not own.initialized and not host.layout.settings_file("metaserver").exists():
         host.note(f"Taking back the metaserver at {listen['grpc_listen']}.")

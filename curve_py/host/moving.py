@@ -174,6 +174,21 @@ def _edits(layout: Layout, moves: Mapping[str, str], known: list[str]) -> dict[P
     } | ({roster: with_hosts(roster.read_text(), moves)} if roster else {})
 
 
+def add_metaserver(
+    layout: Layout, services: Services, address: str, note: Callable[[str], None]
+) -> None:
+    """Leads this host's services to a metaserver that they cannot learn of from any other."""
+    client = read_client_settings(layout)
+    if client is None or address in client.metaservers:
+        return
+    known = [address, *client.metaservers]
+    files = [p for p in sorted(layout.settings_dir.glob("*.toml")) if "metaservers" in read_toml(p)]
+    files.sort(key=lambda path: path == layout.settings_file("client"))  # last: it marks the end
+    _apply(layout, {p: with_key(p, read_settings(p), "metaservers", known) for p in files})
+    if left := _restart(layout, services, note):
+        note(f"The settings now name {address}. Restart {', '.join(left)}.")
+
+
 def _roster_file(layout: Layout) -> Path | None:
     settings = layout.settings_file("metaserver")
     folder = read_toml(settings).get("data_dir", "") if settings.exists() else ""

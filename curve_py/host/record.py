@@ -46,6 +46,7 @@ class DiskRecord(BaseModel):
 class MetaserverRecord(BaseModel):
     node_id: str
     founds_cluster: bool = False
+    restores: bool = False  # it founds the group of metaservers, and waits for the old metadata
     initialized: bool = False
     started: bool = False
 

@@ -27,7 +27,7 @@ from curve_py.client.core import calls
 from curve_py.discovery.client_settings import read_client_settings
 from curve_py.discovery.host_layout import METASERVER_PORTS, Layout, chunkserver_ports
 from curve_py.errors import ConflictError, ExistsError, InvalidError, UnsupportedError
-from curve_py.host import doctor, metaserver_step, network, reachability
+from curve_py.host import doctor, metaserver_step, moving, network, reachability, restoring
 from curve_py.host.chunkserver_step import set_up_chunkserver
 from curve_py.host.disks import plan_disks
 from curve_py.host.first_pool import ensure_first_pool
@@ -37,9 +37,10 @@ from curve_py.host.record import DiskRecord, HostRecord, MetaserverRecord
 from curve_py.host.service_step import ServiceStep
 from curve_py.host.services import Services
 from curve_py.host.taking_back import check_taken_back
+from curve_py.proto.meta_pb2 import NodeStatus
 from curve_py.rules.pool_settings import parse_disk_class
 from curve_py.service.joining import NEW_TOKEN, Credentials, JoinToken, NodeClaim, token_remedy
-from curve_py.types import NODE_CHARACTERS_MAX
+from curve_py.types import NODE_CHARACTERS_MAX, uuid_text
 from curve_py.volume_map import split_address
 
 _START_OVER = "To start over, run `curve leave`."
@@ -130,6 +131,34 @@ class Setup:
                 self._set_up_disks_and_agent(host, disks)
             return self._outcome(host, may_create_pool=True)
 
+    def init_for_restore(self, secret_file: Path | None) -> Outcome:
+        """Sets up the first new metaserver of a cluster that has lost all of them."""
+        self._check_machine(has_servers=True)
+        if not (secret_file or self._has_secret):
+            raise InvalidError(
+                "This host has no keyring, without which the stores cannot be used.",
+                "Give --secret-file with a copy of /etc/curve/secret from a host with servers.",
+            )
+        credential = Credential.load_for_server(secret_file or self._layout.secret_file)
+        found, client = self._found, read_client_settings(self._layout)
+        cluster_id = found.cluster_id if found else restoring.cluster_of(self._options.disks)
+        record = self._record(cluster_id, [])
+        address = network.listen_addresses(record.address, METASERVER_PORTS)["grpc_listen"]
+        known = list(dict.fromkeys([address, *(client.metaservers if client else ())]))
+        nodes = restoring.answering(known, credential)
+        own = restoring.plan_first_metaserver(self._layout, record.metaserver, nodes)
+        with Cluster([address], credential) as cluster:
+            host = Host(self._layout, self._services, record, cluster, self._note, True)
+            disks = self._plan_disks(record)
+            if own is not record.metaserver:
+                metaserver_step.check_place(host)
+            reachability.warn_of_firewall(host, reachability.server_ports(disks, True))
+            with self._changing(host, credential.keyring()):
+                moving.add_metaserver(self._layout, self._services, address, self._note)
+                metaserver_step.set_up_metaserver(host, own)
+                self._set_up_disks_and_agent(host, disks)
+            return self._outcome(host, may_create_pool=False)
+
     def join(
         self, token: JoinToken | None, *, metaserver: bool | None, replaces: str, pool: bool
     ) -> Outcome:
@@ -146,7 +175,7 @@ class Setup:
         if client and isinstance(held, Keyring) and (token is None or token.belongs_to(held)):
             self._resume_metaserver()
             return self._join_with_keyring(
-                Credentials(held, client.metaservers), metaserver, replaces, pool
+                Credentials(held, client.metaservers), metaserver, replaces, pool, token
             )
         if token is None:
             if not (client and found and found.finished and isinstance(held, Key)):
@@ -218,9 +247,18 @@ class Setup:
         return Outcome(record, self._commands(record), self._services.uses_systemd, [advice])
 
     def _join_with_keyring(
-        self, credentials: Credentials, metaserver: bool | None, replaces: str, pool: bool
+        self,
+        credentials: Credentials,
+        metaserver: bool | None,
+        replaces: str,
+        pool: bool,
+        token: JoinToken | None = None,
     ) -> Outcome:
         credential = Credential(credentials.keyring)
+        asked = dict.fromkeys([*credentials.metaservers, *restoring.issuers_of(token)])
+        for node in restoring.answering(list(asked), credential):
+            if node.awaits_restore:
+                return self._join_for_restore(credential, node, True if replaces else metaserver)
         with Cluster(credentials.metaservers, credential) as cluster:
             status = cluster.status()
         if self._found and self._found.cluster_id != status.cluster_id:
@@ -248,6 +286,34 @@ class Setup:
                         host, own, is_optional=not (metaserver or replaces), replaces=replaces
                     )
             return self._outcome(host, may_create_pool=pool and bool(disks))
+
+    def _join_for_restore(
+        self, credential: Credential, leader: NodeStatus, metaserver: bool | None
+    ) -> Outcome:
+        """The restore needs this host's stores, so the checks that need a cluster are left out."""
+        if self._options.services:
+            raise ConflictError(
+                "The metaservers wait for a restore, so no service can get a key.",
+                "Leave out that option now, and repeat the command with it after the restore.",
+            )
+        cluster_id, address = uuid_text(leader.configured_cluster_id), leader.grpc_address
+        if self._found and cluster_id not in ("", self._found.cluster_id):
+            raise self._other_cluster()
+        if not (self._found or cluster_id):
+            cluster_id = restoring.cluster_of(self._options.disks)
+        record = self._record(cluster_id, [address])
+        with Cluster([address], credential) as cluster:
+            host = Host(self._layout, self._services, record, cluster, self._note, True)
+            disks = self._plan_disks(record)
+            if metaserver is None and not (record.metaserver or (disks and not record.finished)):
+                metaserver = False
+            own = metaserver_step.plan_metaserver(host, metaserver, "")
+            with self._changing(host, credential.keyring()):
+                moving.add_metaserver(self._layout, self._services, address, self._note)
+                self._set_up_disks_and_agent(host, disks)
+                if own:
+                    metaserver_step.set_up_metaserver(host, own, is_optional=not metaserver)
+            return self._outcome(host, may_create_pool=False)
 
     def _check_identity(self, host: Host, disks: Sequence[DiskRecord]) -> None:
         """A new host that brings stores gets their name and zone, so that placement stays valid."""
@@ -356,6 +422,9 @@ class Setup:
         commands = self._commands(host.record)
         disks = [disk for disk in host.record.disks if disk.service in commands]
         warning = memory_warning(disks, self._layout, uses_systemd=self._services.uses_systemd)
+        if host.awaits_restore:
+            advice = list(filter(None, [restoring.NEXT_STEP, warning]))
+            return Outcome(host.record, commands, self._services.uses_systemd, advice)
         if not self._services.uses_systemd:
             advice = ["When all hosts run, a new cluster needs a pool: curve pool create", warning]
             return Outcome(host.record, commands, False, list(filter(None, advice)))

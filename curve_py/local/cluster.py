@@ -313,7 +313,7 @@ class LocalCluster:
         if all(map(self.awaits_restore, metaservers)):
             raise ConflictError(
                 "The metaservers wait for a restore of the metadata.",
-                "Finish it with: curve metadata restore --from URL",
+                "Finish it with: curve metadata restore",
             )
         for _ in self._until("The metaservers have not elected a leader"):
             # gRPC backs off for up to a second after refused connections, so no call is made

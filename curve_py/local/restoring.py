@@ -16,12 +16,14 @@ from curve_py.local.cluster import LocalCluster
 
 @contextlib.contextmanager
 def started_for_restore(directory: ClusterDirectory, cluster_id: str) -> Iterator[None]:
-    """Does nothing for a cluster that runs elsewhere. Raises CurveError."""
+    """Does nothing for a cluster that runs elsewhere. `cluster_id` is that of the backup, if there
+    is one. Raises CurveError.
+    """
     description = directory.load()
     if description.elsewhere:
         yield
         return
-    if description.cluster_id != cluster_id:
+    if cluster_id and description.cluster_id != cluster_id:
         raise ConflictError(
             f"The backup is of cluster {cluster_id}, but {directory.path} has the cluster "
             f"{description.cluster_id}.",

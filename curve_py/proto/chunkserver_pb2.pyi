@@ -562,6 +562,38 @@ class DescribeCopysetRequest(_message.Message):
     from_id: int
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., copyset_id: _Optional[int] = ..., from_id: _Optional[int] = ...) -> None: ...
 
+class MetadataCopy(_message.Message):
+    __slots__ = ("stamp", "content")
+    STAMP_FIELD_NUMBER: _ClassVar[int]
+    CONTENT_FIELD_NUMBER: _ClassVar[int]
+    stamp: bytes
+    content: bytes
+    def __init__(self, stamp: _Optional[bytes] = ..., content: _Optional[bytes] = ...) -> None: ...
+
+class ReadMetadataCopyRequest(_message.Message):
+    __slots__ = ("header", "store_id", "with_content")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
+    WITH_CONTENT_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    store_id: bytes
+    with_content: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., with_content: _Optional[bool] = ...) -> None: ...
+
+class WriteMetadataCopyRequest(_message.Message):
+    __slots__ = ("header", "store_id", "expected_stamp", "copy", "appends")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
+    EXPECTED_STAMP_FIELD_NUMBER: _ClassVar[int]
+    COPY_FIELD_NUMBER: _ClassVar[int]
+    APPENDS_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    store_id: bytes
+    expected_stamp: bytes
+    copy: MetadataCopy
+    appends: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., expected_stamp: _Optional[bytes] = ..., copy: _Optional[_Union[MetadataCopy, _Mapping]] = ..., appends: _Optional[bool] = ...) -> None: ...
+
 class DescribedFence(_message.Message):
     __slots__ = ("volume_id", "floor_epoch", "ceiling_epoch", "revoked_epochs")
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]

@@ -146,6 +146,16 @@ class ChunkserverAdminStub:
                 request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.DescribeCopysetRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.CopysetDescription.FromString,
                 _registered_method=True)
+        self.ReadMetadataCopy = channel.unary_unary(
+                '/curve.v1.ChunkserverAdmin/ReadMetadataCopy',
+                request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.ReadMetadataCopyRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.MetadataCopy.FromString,
+                _registered_method=True)
+        self.WriteMetadataCopy = channel.unary_unary(
+                '/curve.v1.ChunkserverAdmin/WriteMetadataCopy',
+                request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.WriteMetadataCopyRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.MetadataCopy.FromString,
+                _registered_method=True)
         self.TakeIoCounters = channel.unary_unary(
                 '/curve.v1.ChunkserverAdmin/TakeIoCounters',
                 request_serializer=curve__py_dot_proto_dot_activity__pb2.TakeIoCountersRequest.SerializeToString,
@@ -310,6 +320,20 @@ class ChunkserverAdminServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ReadMetadataCopy(self, request, context):
+        """The encrypted copy of the metadata in this store's annex.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def WriteMetadataCopy(self, request, context):
+        """Answered once durable. FAILED_PRECONDITION: the store's copy has another stamp than the expected one.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def TakeIoCounters(self, request, context):
         """Returns and resets the counts of clients' I/O by volume.
         """
@@ -429,6 +453,16 @@ def add_ChunkserverAdminServicer_to_server(servicer, server):
                     servicer.DescribeCopyset,
                     request_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.DescribeCopysetRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_chunkserver__pb2.CopysetDescription.SerializeToString,
+            ),
+            'ReadMetadataCopy': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReadMetadataCopy,
+                    request_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.ReadMetadataCopyRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_chunkserver__pb2.MetadataCopy.SerializeToString,
+            ),
+            'WriteMetadataCopy': grpc.unary_unary_rpc_method_handler(
+                    servicer.WriteMetadataCopy,
+                    request_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.WriteMetadataCopyRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_chunkserver__pb2.MetadataCopy.SerializeToString,
             ),
             'TakeIoCounters': grpc.unary_unary_rpc_method_handler(
                     servicer.TakeIoCounters,
@@ -1030,6 +1064,60 @@ class ChunkserverAdmin:
             '/curve.v1.ChunkserverAdmin/DescribeCopyset',
             curve__py_dot_proto_dot_chunkserver__pb2.DescribeCopysetRequest.SerializeToString,
             curve__py_dot_proto_dot_chunkserver__pb2.CopysetDescription.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReadMetadataCopy(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.ChunkserverAdmin/ReadMetadataCopy',
+            curve__py_dot_proto_dot_chunkserver__pb2.ReadMetadataCopyRequest.SerializeToString,
+            curve__py_dot_proto_dot_chunkserver__pb2.MetadataCopy.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def WriteMetadataCopy(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.ChunkserverAdmin/WriteMetadataCopy',
+            curve__py_dot_proto_dot_chunkserver__pb2.WriteMetadataCopyRequest.SerializeToString,
+            curve__py_dot_proto_dot_chunkserver__pb2.MetadataCopy.FromString,
             options,
             channel_credentials,
             insecure,

@@ -218,7 +218,7 @@ class StoreFeatures(_message.Message):
     def __init__(self, supported: _Optional[int] = ..., enabled: _Optional[int] = ...) -> None: ...
 
 class StoreReport(_message.Message):
-    __slots__ = ("usage", "replicas", "status_json", "failure", "io_path", "copy_on_write_path", "features", "reverted_at_ms", "memory", "scrub_delay", "unfitness", "disk", "growth_obstacle", "unreadable")
+    __slots__ = ("usage", "replicas", "status_json", "failure", "io_path", "copy_on_write_path", "features", "reverted_at_ms", "memory", "scrub_delay", "unfitness", "disk", "growth_obstacle", "unreadable", "annex_bytes")
     USAGE_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     STATUS_JSON_FIELD_NUMBER: _ClassVar[int]
@@ -233,6 +233,7 @@ class StoreReport(_message.Message):
     DISK_FIELD_NUMBER: _ClassVar[int]
     GROWTH_OBSTACLE_FIELD_NUMBER: _ClassVar[int]
     UNREADABLE_FIELD_NUMBER: _ClassVar[int]
+    ANNEX_BYTES_FIELD_NUMBER: _ClassVar[int]
     usage: StoreUsage
     replicas: _containers.RepeatedCompositeFieldContainer[ReplicaReport]
     status_json: str
@@ -247,7 +248,8 @@ class StoreReport(_message.Message):
     disk: str
     growth_obstacle: str
     unreadable: _containers.RepeatedCompositeFieldContainer[UnreadableRange]
-    def __init__(self, usage: _Optional[_Union[StoreUsage, _Mapping]] = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., status_json: _Optional[str] = ..., failure: _Optional[str] = ..., io_path: _Optional[str] = ..., copy_on_write_path: _Optional[str] = ..., features: _Optional[_Union[StoreFeatures, _Mapping]] = ..., reverted_at_ms: _Optional[int] = ..., memory: _Optional[_Union[StoreMemory, _Mapping]] = ..., scrub_delay: _Optional[_Union[ScrubDelay, _Mapping]] = ..., unfitness: _Optional[_Union[Unfitness, _Mapping]] = ..., disk: _Optional[str] = ..., growth_obstacle: _Optional[str] = ..., unreadable: _Optional[_Iterable[_Union[UnreadableRange, _Mapping]]] = ...) -> None: ...
+    annex_bytes: int
+    def __init__(self, usage: _Optional[_Union[StoreUsage, _Mapping]] = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., status_json: _Optional[str] = ..., failure: _Optional[str] = ..., io_path: _Optional[str] = ..., copy_on_write_path: _Optional[str] = ..., features: _Optional[_Union[StoreFeatures, _Mapping]] = ..., reverted_at_ms: _Optional[int] = ..., memory: _Optional[_Union[StoreMemory, _Mapping]] = ..., scrub_delay: _Optional[_Union[ScrubDelay, _Mapping]] = ..., unfitness: _Optional[_Union[Unfitness, _Mapping]] = ..., disk: _Optional[str] = ..., growth_obstacle: _Optional[str] = ..., unreadable: _Optional[_Iterable[_Union[UnreadableRange, _Mapping]]] = ..., annex_bytes: _Optional[int] = ...) -> None: ...
 
 class UnreadableRange(_message.Message):
     __slots__ = ("volume_id", "chunk", "offset_bytes", "size_bytes", "lost", "inherited", "awaited_store_ids", "copyset_id")

@@ -1,4 +1,5 @@
-"""The calls of curve.v1.ChunkserverAdmin with which a restore reads what the stores know.
+"""The calls of curve.v1.ChunkserverAdmin with which a restore reads what the stores know, and
+with which the leader keeps the copy of the metadata there.
 
 Thread: the asyncio loop.
 """
@@ -10,16 +11,18 @@ from curve_py.proto import common_pb2
 from curve_py.types import copyset_text
 from metaserver.adapters.layer_gateway import GrpcLayerGateway
 from metaserver.domain.ports import UnreachableError
-from metaserver.domain.survey import Contents, Horizon, SeenLayer, SeenReplica, SeenStore
+from metaserver.domain.survey import Contents, HeldCopy, Horizon, SeenLayer, SeenReplica, SeenStore
 from metaserver.features.attachments.records import Fence
 from metaserver.features.chunkservers.records import Chunkserver
 
 _CALL_SECONDS = 10.0
+_COPY_SECONDS = 60.0
+_COPY_BYTES_PER_SECOND = 2 << 20
 _WITHOUT_VOTE = (common_pb2.REPLICA_ROLE_LEARNER, common_pb2.REPLICA_ROLE_SYNCING)
 
 
 class GrpcSurveyGateway(GrpcLayerGateway):
-    """Implements survey.SurveyGateway in addition."""
+    """Implements survey.SurveyGateway and survey.CopyGateway in addition."""
 
     async def describe_store(self, store: Chunkserver) -> SeenStore:
         address, request = store.admin_address, pb.GetStoreStatusRequest()
@@ -27,7 +30,26 @@ class GrpcSurveyGateway(GrpcLayerGateway):
         if status.store_id != store.store_id or status.report.failure:
             raise UnreachableError(f"{address} does not serve its store.")
         replicas = {each.copyset_id: _replica(store, each) for each in status.report.replicas}
-        return SeenStore(store, replicas, status.topology_version, status.report.features.enabled)
+        features, has_annex = status.report.features.enabled, status.report.annex_bytes > 0
+        return SeenStore(store, replicas, status.topology_version, features, has_annex)
+
+    async def read_copy(self, store: Chunkserver, *, with_content: bool) -> HeldCopy:
+        request = pb.ReadMetadataCopyRequest(store_id=store.store_id, with_content=with_content)
+        seconds = _COPY_SECONDS if with_content else _CALL_SECONDS
+        copy = await self._call(store.admin_address, "ReadMetadataCopy", request, seconds)
+        return HeldCopy(copy.stamp, copy.content)
+
+    async def write_copy(
+        self, store: Chunkserver, expected_stamp: bytes, copy: HeldCopy, *, appends: bool
+    ) -> None:
+        request = pb.WriteMetadataCopyRequest(
+            store_id=store.store_id,
+            expected_stamp=expected_stamp,
+            copy=pb.MetadataCopy(stamp=copy.stamp, content=copy.content),
+            appends=appends,
+        )
+        seconds = _CALL_SECONDS + len(copy.content) / _COPY_BYTES_PER_SECOND
+        await self._call(store.admin_address, "WriteMetadataCopy", request, seconds)
 
     async def describe_copyset(self, leader: Chunkserver, copyset_id: int) -> Contents:
         pages = await self._pages(leader, copyset_id)

@@ -16,14 +16,15 @@ _PROGRESS = struct.Struct(">QQQ")
 _FOUNDED = slice(0, 8)
 
 
-def progress_of(state: MetaState) -> bytes:
+def position_of(state: MetaState) -> tuple[int, int]:
+    """The count of ids, and the version."""
     counters = state.counters
     unused_ids = sum(ids.left for ids in state.volume_ids.values())
-    return _PROGRESS.pack(
-        state.cluster.created_at_ms if state.cluster else 0,
-        counters.next_volume_id - unused_ids + counters.next_attachment_id,
-        counters.version,
-    )
+    return counters.next_volume_id - unused_ids + counters.next_attachment_id, counters.version
+
+
+def progress_of(state: MetaState) -> bytes:
+    return _PROGRESS.pack(state.cluster.created_at_ms if state.cluster else 0, *position_of(state))
 
 
 def is_behind(state: MetaState, witnessed: bytes) -> bool:

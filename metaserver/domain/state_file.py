@@ -113,9 +113,16 @@ class Capture:
         self._remembered = dict(state.remembered)
         self._remembered_order = list(state.remembered_order)
 
+    def header(self) -> bytes:
+        return dump_lines([{"format": FORMAT, "version": VERSION, "counters": self._counters}])
+
+    def records(self) -> list[list[Any]]:
+        """In the order of the file, as lists whose number and meaning never change."""
+        return [self._singles, *self._tables, self._events]
+
     def slices(self) -> Iterator[bytes]:
         """The bytes, a few ms of work at a time."""
-        yield dump_lines([{"format": FORMAT, "version": VERSION, "counters": self._counters}])
+        yield self.header()
         count = 1
         for convert, items in self._sections():
             count += len(items)

@@ -33,6 +33,7 @@ class SeenStore:
     replicas: Mapping[int, SeenReplica]  # by copyset
     topology_version: int = 0
     features: int = 0  # enabled
+    has_annex: bool = False  # a chunkserver of version 0.5.0 has none
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,3 +182,21 @@ class SurveyGateway(ChunkserverGateway, Protocol):
     async def describe_store(self, store: Chunkserver) -> SeenStore: ...
 
     async def describe_copyset(self, leader: Chunkserver, copyset_id: int) -> Contents: ...
+
+
+@dataclass(frozen=True, slots=True)
+class HeldCopy:
+    """A store's copy of the metadata."""
+
+    stamp: bytes = b""  # empty: it has none
+    content: bytes = b""
+
+
+class CopyGateway(Protocol):
+    """Both calls raise UnreachableError."""
+
+    async def read_copy(self, store: Chunkserver, *, with_content: bool) -> HeldCopy: ...
+
+    async def write_copy(
+        self, store: Chunkserver, expected_stamp: bytes, copy: HeldCopy, *, appends: bool
+    ) -> None: ...

@@ -73,8 +73,10 @@ from metaserver.features.replicas.lost_layers import LostLayers
 from metaserver.features.replicas.rpc import ReplicaCalls
 from metaserver.features.replicas.write_offs import WriteOffs
 from metaserver.features.repositories.rpc import RepositoryCalls
+from metaserver.features.restore.copy_keeper import CopyKeeper
 from metaserver.features.restore.restoring import MetadataRestore
 from metaserver.features.restore.rpc import RestoreCalls
+from metaserver.features.restore.sources import StoreCopies
 from metaserver.features.restore.surveyor import Surveyor
 from metaserver.features.shares.duties import Shares
 from metaserver.features.shares.metrics import ShareMetrics
@@ -210,7 +212,10 @@ def assemble(
     notes = BackupNotes(replicator, settings.incarnation())
     sightings = Sightings(replicator, workers, lambda: notes.incarnation().copied_at_ms)
     security = Security(replicator, health, credential, staying, deliver)
-    restore = MetadataRestore(replicator, Surveyor(gateway), security)
+    surveyor, identity = Surveyor(gateway), (settings.cluster_id, settings.cluster_name)
+    copies = StoreCopies(surveyor, gateway, credential.keyring, *identity)
+    restore = MetadataRestore(replicator, surveyor, copies, security, listed)
+    copy_keeper = CopyKeeper(replicator, health, gateway, credential.secret)
     activity = ActivityMeter(replicator, health, gateway.take_io_counters)
     cluster_metrics = ClusterMetrics(replicator, health, recovery.journal)
     ask_statuses = partial(log_version.ask_statuses, listed.members, credential)
@@ -251,6 +256,7 @@ def assemble(
         workers.supervise,
         MirrorUpkeep(replicator, health, sightings).run,
         partial(back_up_metadata, replicator),
+        copy_keeper.run,
         security.lead,
         Observer(replicator, health).run,
         cluster_metrics.while_leading,
@@ -285,6 +291,7 @@ def assemble(
         operator,
         devices,
         settings.recovery.limits,
+        copy_trouble=copy_keeper.trouble,
     )
     calls = [
         VolumeCalls(*base, shares.check_unmounted, clocks),

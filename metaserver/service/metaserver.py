@@ -80,7 +80,7 @@ class Metaserver:
         )
         self.map_watches = MapWatches()
         self.gateway = gateway
-        self._cluster_id = cluster_id
+        self.configured_cluster_id = cluster_id
         self._cluster_name = cluster_name
 
     async def found_cluster(self) -> None:
@@ -89,7 +89,7 @@ class Metaserver:
         removed = [s for s, c in state.chunkservers.items() if c.is_removed]
         self.health.reset(removed, state.silences.values())
         if state.cluster is None:
-            cluster_id = self._cluster_id or new_uuid()
+            cluster_id = self.configured_cluster_id or new_uuid()
             await self.change(
                 InitCluster(cluster_id, self._cluster_name, clock.now_ms(), FOUNDING_REQUEST_ID)
             )

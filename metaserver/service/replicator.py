@@ -149,6 +149,14 @@ class Replicator:
         return self._awaits_restore and self.state.cluster is None
 
     @property
+    def is_to_be_restored(self) -> bool:
+        """Only an interrupted restore leaves a restoration without a cluster, and only metaservers
+        that wait for one have a roster without a cluster. Members that have joined see those.
+        """
+        state = self.state
+        return state.cluster is None and bool(self.on_restored or state.restoration or state.roster)
+
+    @property
     def is_reverted(self) -> bool:
         """The state lacks committed changes, so a new one could repeat an id or an epoch (R19)."""
         return is_behind(self.state, self._witnessed)
@@ -463,8 +471,7 @@ class Replicator:
                 break
             except CurveError:
                 await asyncio.sleep(_LEAD_RETRY_SECONDS)
-        # A state with a restoration and no cluster is what an interrupted restore has left.
-        self._awaits_restore = bool(self.on_restored or self.state.restoration)
+        self._awaits_restore = self.is_to_be_restored
         await self.watches.servers_until(lambda: not self.awaits_restore)
         self._serving = True
         self.watches.notify_all()

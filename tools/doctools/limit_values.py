@@ -44,7 +44,8 @@ from metaserver.features.backups.notes import _SHOWN_MS
 from metaserver.features.backups.rest import _LISTED_OBJECTS_MAX, _REPOSITORIES_MAX
 from metaserver.features.events.records import EVENTS_PER_KIND_MAX, TEXT_CHARACTERS_MAX
 from metaserver.features.pools.growth import COPYSETS_DEFAULT_MIN, REPLICAS_PER_DISK_MAX
-from metaserver.features.restore.restoring import BACKUP_BYTES_MAX, DIFFERENCES_MAX
+from metaserver.features.restore.restoring import DIFFERENCES_MAX
+from metaserver.features.restore.sources import BACKUP_BYTES_MAX
 from metaserver.features.snapshots.chain_keeper import FLATTEN_AT
 from metaserver.features.snapshots.commands.image_copies import CLONES_PER_PLACEMENT
 from metaserver.features.status.name_rpc import NAMES_MAX

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from pathlib import Path
 from typing import Annotated
 
 import typer
@@ -36,6 +37,14 @@ def run(
     ] = False,
     ca_cert: CaCertOption = None,
     ca_key: CaKeyOption = None,
+    restore: Annotated[
+        bool,
+        typer.Option("--restore", help="All metaservers are lost: set up one for the restore."),
+    ] = False,
+    secret_file: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="With --restore: the keyring, if this host has lost it."),
+    ] = None,
     no_start: shared.NoStartOption = False,
     root: shared.RootOption = None,
     json: JsonOption = False,
@@ -47,6 +56,10 @@ def run(
 
     if is_open and (data_tls or ca_cert or ca_key):
         raise InvalidError("--open contradicts --data-tls and a CA.", "Leave out --open.")
+    if restore and (is_open or data_tls or ca_cert or ca_key):
+        raise InvalidError("A restore keeps the security settings.", "Leave those options out.")
+    if secret_file and not restore:
+        raise InvalidError("A new cluster gets a new secret.", "Leave out --secret-file.")
     authority = read_authority(ca_cert, ca_key)
     output, layout, seconds = Output(json), Layout(root), shared.valid_seconds(valid_for)
     disks, size_bytes = shared.all_disks(disk, more_disks), parse_size(size) if size else None
@@ -60,15 +73,19 @@ def run(
         start=not no_start,
         stores_per_disk=stores_per_disk,
     )
-    outcome = Setup(layout, options, output.note).init(
-        strict=not is_open, data_tls=data_tls, authority=authority
-    )
+    setup = Setup(layout, options, output.note)
+    if restore:
+        outcome = setup.init_for_restore(secret_file)
+    else:
+        outcome = setup.init(strict=not is_open, data_tls=data_tls, authority=authority)
     http_address = listen_addresses(outcome.record.address, METASERVER_PORTS)["http_listen"]
     secret, expiry = load_secret(layout.secret_file), int(time.time()) + seconds
     issued = shared.token_fields(JoinToken.issue(secret, [http_address], expiry))
     output.result(
         {**shared.outcome_fields(outcome), **issued},
         *shared.outcome_lines(outcome),
-        f"Run this on each other host within {format_duration(seconds)}. Keep the token secret.",
+        *(["Run `curve join --metaserver` on each other host that had one."] if restore else ()),
+        f"Run this on each {'reinstalled' if restore else 'other'} host within "
+        f"{format_duration(seconds)}. Keep the token secret.",
         f"    curve join {issued['token']} --disk PATH...",
     )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import Annotated
 
 import typer
@@ -18,6 +18,7 @@ from curve_py.discovery.resolve import resolve
 from curve_py.errors import InvalidError
 from curve_py.local.restoring import started_for_restore
 from curve_py.proto import restore_pb2 as pb
+from curve_py.rules.restore_report import STORES, report_lines
 from curve_py.service.meta_client import MetaClient
 from curve_py.sizes import parse_size
 from curve_py.types import CHUNK_BYTES
@@ -26,7 +27,15 @@ _BACKUP_BYTES_MAX = 60 << 20  # compressed; it travels in one message
 
 
 def run(
-    url: Annotated[str, typer.Option("--from", metavar="URL", help="Where the backups are.")],
+    url: Annotated[
+        str,
+        typer.Option(
+            "--from",
+            metavar="URL",
+            help="Take a backup from here, and not the copy on the stores.",
+            show_default=False,
+        ),
+    ] = "",
     name: Annotated[
         str, typer.Argument(help="As in `curve metadata list`; by default the newest backup.")
     ] = "",
@@ -60,20 +69,29 @@ def run(
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Restore the metadata from a backup and the chunkservers, after all metaservers were lost.
+    """Restore the metadata from the stores or a backup, after all metaservers were lost.
 
-    The metaservers must be empty and started with --restore; in a directory of `curve up`, this
-    command starts them. Every attachment ends. Read docs/guides/recovery.md first.
+    It needs new metaservers, which `curve init --restore` sets up; in a directory of `curve up`,
+    this command starts them. Every attachment ends. Read docs/guides/recovery.md first.
     """
     output = Output(json)
+    if not url and (name or key_file):
+        raise InvalidError(
+            "A backup's name and --key-file need --from.",
+            "Add --from URL, or leave them out to restore from the copy on the stores.",
+        )
     stated = [_parse_stripes(text) for text in stripes or ()]
     placements = dict(map(_parse_placement, placement or ()))
     addresses, credential = resolve(dir, None, None)
-    backup, pieces = metadata.fetch(url, name, key_file)
-    if key_file and not backup.encrypted:
-        output.warn(needless_key(backup.name))
+    source, cluster_id, content = STORES, "", b""
+    if url:
+        backup, pieces = metadata.fetch(url, name, key_file)
+        if key_file and not backup.encrypted:
+            output.warn(needless_key(backup.name))
+        name, cluster_id, content = backup.name, backup.cluster_id, _compressed(pieces)
+        source = f"backup {name}"
     request = pb.RestoreMetadataRequest(
-        backup=_compressed(pieces),
+        backup=content,
         stripes=stated,
         placements=placements,
         wait_seconds=round(timeout),
@@ -82,14 +100,14 @@ def run(
         skip_unknown=skip_unknown,
     )
     with (
-        started_for_restore(ClusterDirectory(dir), backup.cluster_id),
+        started_for_restore(ClusterDirectory(dir), cluster_id),
         MetaClient(addresses, credential) as client,
     ):
-        output.note(f"Comparing backup {backup.name} with the chunkservers.")
+        output.note(f"Comparing the metadata from {source} with the chunkservers.")
         report: pb.RestoreReport = client.call("RestoreMetadata", request)
     output.result(
         {
-            "backup": backup.name,
+            "backup": name,
             "dry_run": dry_run,
             "already_restored": report.already_restored,
             "differences": [
@@ -98,7 +116,7 @@ def run(
             ],
             "omitted_count": report.omitted_count,
         },
-        *_lines(report, backup.name, dry_run),
+        *report_lines(report, source, dry_run),
     )
 
 
@@ -133,19 +151,3 @@ def _compressed(pieces: Iterable[bytes]) -> bytes:
             "Name a smaller backup.",
         )
     return data
-
-
-def _lines(report: pb.RestoreReport, name: str, dry_run: bool) -> Iterator[str]:
-    for each in report.differences:
-        yield f"{each.kind}: {each.text}"
-        if each.remedy:
-            yield f"    {each.remedy}"
-    if report.omitted_count:
-        yield f"The leading metaserver's log has {report.omitted_count} more differences."
-    if report.already_restored:
-        yield f"The cluster was restored from backup {name} before; this is the report of then."
-    elif dry_run:
-        yield "Nothing was restored. To restore, run the command without --dry-run."
-    else:
-        yield f"The metadata is restored from backup {name}. All attachments have ended."
-        yield "Repeat each resize since the backup, and then run `curve metadata backup`."

@@ -113,6 +113,7 @@ CODES: dict[str, tuple[Severity, str]] = {
         _WARN,
         "A metaserver cannot write its snapshot, so its log will fill up.",
     ),
+    "metadata_copy_failing": (_WARN, "Too few stores have a current copy of the metadata."),
     "metaserver_disk_low": (_WARN, "A metaserver's file system has under 10 % and 512 MiB free."),
     "metaserver_crowded": (_WARN, "A metaserver's connections are near their limit."),
     "clock_skew": (_WARN, f"A clock is {CLOCK_SKEW_MS // 1000} s or more off the leader's."),

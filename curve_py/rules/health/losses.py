@@ -57,6 +57,14 @@ def loss_findings(survey: Survey) -> Iterator[Finding]:
     yield from contradicted_metaservers(survey.nodes, survey.status.metadata_reverted)
     if survey.status.metadata_reverted:
         yield _metadata_reverted(survey)
+    if trouble := survey.status.metadata_copy_trouble:
+        yield finding(
+            "metadata_copy_failing",
+            "",
+            "Too few stores have a current copy of the metadata, so the loss of all metaservers "
+            f"could undo changes. {trouble}",
+            do(investigate("check that chunkserver, or add larger stores if the copy is too big")),
+        )
 
 
 def giving_up(store: pb.Chunkserver, survey: Survey) -> Remedy:

@@ -62,7 +62,7 @@ ACTIONS: dict[Action, tuple[str, str]] = {
     ),
     Action.RESTORE_METADATA: (
         "restore the metadata {}",
-        "Restore a backup of the metadata onto empty metaservers.",
+        "Restore the metadata onto empty metaservers.",
     ),
     Action.REATTACH: (
         "attach {} again",

@@ -83,8 +83,7 @@ metaserver:
   # Set it only while most metaservers have lost their disks and are restored from one that has
   # not. It stops the CSI controller.
   rescue: false
-  # Set it only while all metaservers have lost their disks and are restored from a backup of the
-  # metadata. It stops the CSI controller.
+  # Empty metaservers wait for `curve metadata restore`. It stops the CSI controller.
   restore: false
   # Size of each metaserver's WAL.
   walBytes: 256MiB

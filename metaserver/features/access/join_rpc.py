@@ -57,6 +57,8 @@ class JoinCalls(Calls):
 
     @rpc(SERVERS)
     async def AdmitNode(self, request: pb.AdmitNodeRequest, context: Any) -> pb.AdmittedNode:
+        if request.gets_secret and self._replicator.awaits_restore:
+            return pb.AdmittedNode()  # the restore needs this host's stores
         if request.gets_secret:
             await self._replicator.read_barrier()
             await record_change(self._replicator, Text("join.admit", "", "with the secret"))

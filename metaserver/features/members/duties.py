@@ -91,7 +91,9 @@ class Membership:
         return {*survey.views, *arrived}
 
     async def _survey(self) -> _Survey:
-        roster = (await self._replicator.read_barrier()).roster
+        replicator = self._replicator  # metaservers can be added while they wait for a restore
+        state = replicator.state if replicator.awaits_restore else await replicator.read_barrier()
+        roster = state.roster
         self._listed.adopt(roster)
         members = list(self._listed.members)
         views = await self._ask(members)
@@ -111,8 +113,12 @@ class Membership:
         staying = rules.staying_ids(after)
         leaving = [member.grpc_address for member in before if member.node_id not in staying]
         command = SetRoster(roster, known.version if known else 0)
-        result = await self._replicator.submit(command, leaving=leaving)
-        if result != Done(changed=True):
+        if self._replicator.awaits_restore:
+            await self._replicator.seed([command])
+            is_done = self._replicator.state.roster == roster
+        else:
+            is_done = await self._replicator.submit(command, leaving=leaving) == Done(changed=True)
+        if not is_done:
             raise BusyError("The list of metaservers has changed meanwhile.", "Try again.")
         self._listed.adopt(roster)
 

@@ -1,4 +1,4 @@
-"""Restores the state of empty metaservers from a backup and the chunkservers.
+"""Restores the state of empty metaservers from a backup or their copy, and the chunkservers.
 
 The steps are: survey the chunkservers; reconcile, to see whether the restore can succeed; fence all
 volumes; survey and reconcile again, now that no client can write; commit the result. Invariants: no
@@ -12,22 +12,18 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import logging
-from collections.abc import Iterator
 from dataclasses import dataclass
 
-import zstandard
-
 from curve_py import clock
-from curve_py.errors import ConflictError, CurveError, InvalidError
+from curve_py.errors import ConflictError, CurveError
 from curve_py.service.callers import caller
-from metaserver.domain.codec import CodecError
 from metaserver.domain.event_texts import Text
 from metaserver.domain.ports import UnreachableError
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
-from metaserver.domain.state_file import restore
 from metaserver.domain.survey import Survey
 from metaserver.features.access.security import Security
+from metaserver.features.members.member_list import MemberList
 from metaserver.features.restore.commands import commands_of, possibly_undone
 from metaserver.features.restore.reconciling.access import in_use
 from metaserver.features.restore.reconciling.copysets import MISSING_KINDS
@@ -35,6 +31,7 @@ from metaserver.features.restore.reconciling.layouts import Stated
 from metaserver.features.restore.reconciling.numbers import Numbers
 from metaserver.features.restore.reconciling.reconcile import reconcile
 from metaserver.features.restore.records import Difference, Restoration
+from metaserver.features.restore.sources import StoreCopies, forget_guesses, parse_backup
 from metaserver.features.restore.surveyor import Surveyor
 from metaserver.service.event_origin import event_of
 from metaserver.service.metaserver import error_of
@@ -43,7 +40,6 @@ from metaserver.service.replicator import Replicator
 _log = logging.getLogger(__name__)
 
 DIFFERENCES_MAX = 2000  # in the report, which must fit into one command
-BACKUP_BYTES_MAX = 2 << 30  # after decompression
 _RETRY_SECONDS = 0.5
 _SETTLE_SECONDS = 3.0  # for elections, before copysets count as being without a leader
 _FENCED_SECONDS = 60.0  # of patience, once clients have been fenced
@@ -51,7 +47,7 @@ _FENCED_SECONDS = 60.0  # of patience, once clients have been fenced
 
 @dataclass(frozen=True, slots=True)
 class RestoreOrder:
-    backup: bytes  # one Zstandard frame
+    backup: bytes  # one Zstandard frame; empty: the stores' copy
     stated: Stated
     wait_seconds: float
     dry_run: bool
@@ -62,8 +58,17 @@ class RestoreOrder:
 class MetadataRestore:
     """One per process."""
 
-    def __init__(self, replicator: Replicator, surveyor: Surveyor, security: Security) -> None:
+    def __init__(
+        self,
+        replicator: Replicator,
+        surveyor: Surveyor,
+        copies: StoreCopies,
+        security: Security,
+        listed: MemberList,
+    ) -> None:
         self.surveyor = surveyor
+        self._copies = copies
+        self._listed = listed
         self._replicator = replicator
         self._security = security
         self._turn = asyncio.Lock()
@@ -79,7 +84,8 @@ class MetadataRestore:
             state, differences = await self._reconciled(order, numbers)
             # Only a cluster that uses keys is called over TLS. Its backup may be older than that.
             asker = caller.get()
-            undone = list(possibly_undone(uses_keys=bool(state.keys or (asker and asker.tls))))
+            uses_keys = bool(state.keys or (order.backup and asker and asker.tls))
+            undone = list(possibly_undone(uses_keys))
             differences.sort(key=lambda each: not each.remedy)
             room = DIFFERENCES_MAX - len(undone)
             listed, omitted = [*differences[:room], *undone], differences[room:]
@@ -88,7 +94,7 @@ class MetadataRestore:
             for each in differences:
                 _log.info("the backup differs", extra={"kind": each.kind, "text": each.text})
             if not order.dry_run:
-                state.restoration = report
+                state.restoration, state.roster = report, self._listed.roster
                 if state.events.is_recording:
                     state.events.append(
                         event_of(Text("metadata.restore"), caller.get()), state.log_version
@@ -104,7 +110,7 @@ class MetadataRestore:
         if report is None or report.backup_digest != digest:
             raise ConflictError(
                 "These metaservers have a live cluster, and a restore never replaces one.",
-                "Restore only into empty metaservers that were started with --restore: see "
+                "Restore only into empty metaservers that were started for it: see "
                 "docs/guides/recovery.md, When all metaservers are lost.",
             )
         return report
@@ -113,13 +119,15 @@ class MetadataRestore:
         self, order: RestoreOrder, numbers: Numbers
     ) -> tuple[MetaState, list[Difference]]:
         deadline = clock.monotonic() + order.wait_seconds
+        # The holders of the copy may be slower to report than other chunkservers.
+        empty_after = clock.monotonic() + order.wait_seconds / 2
         fenced: list[Difference] | None = None
         while True:
             self._replicator.require_restoring()
-            state = await asyncio.to_thread(_parse, order.backup)
             obstacle: CurveError
+            was_empty_allowed = clock.monotonic() >= empty_after
             try:
-                survey = await self._settled_survey(state)
+                state, origin, survey = await self._source(order, numbers, was_empty_allowed)
                 await self._check_keyring(survey)
                 differences = await asyncio.to_thread(
                     reconcile, state, survey, numbers, order.stated
@@ -130,7 +138,7 @@ class MetadataRestore:
                     deadline = float("inf")
                 self._replicator.require_restoring()
                 if order.dry_run or await self.surveyor.fence(survey, numbers):
-                    return state, [*differences, *fenced]
+                    return state, [*origin, *differences, *fenced]
                 raise UnreachableError("Not every copyset has confirmed its fences.")
             except RefusedError as error:
                 obstacle = error_of(error.refusal)
@@ -141,10 +149,24 @@ class MetadataRestore:
                 obstacle = ConflictError(str(error), remedy)
             if fenced is not None:
                 deadline = min(deadline, clock.monotonic() + _FENCED_SECONDS)
-            if clock.monotonic() > deadline:
+            if clock.monotonic() > deadline and (order.backup or was_empty_allowed):
                 raise obstacle
-            del state  # before the backup is parsed again
+            state = MetaState()  # frees the last one before the backup is parsed again
             await asyncio.sleep(_RETRY_SECONDS)
+
+    async def _source(
+        self, order: RestoreOrder, numbers: Numbers, may_be_empty: bool
+    ) -> tuple[MetaState, list[Difference], Survey]:
+        """The state to start from, the report's lines about it, and the matching survey."""
+        if order.backup:
+            state = await asyncio.to_thread(parse_backup, order.backup)
+            return state, [], await self._settled_survey(state)
+        state, origin, asked = await self._copies.newest(numbers.at_ms, may_be_empty=may_be_empty)
+        forget_guesses(state, [*order.stated.stripes, *order.stated.placements])
+        survey = await self._settled_survey(state)
+        if not survey.stores or survey.stores.keys() - asked:
+            raise UnreachableError("Not every chunkserver has shown its copy of the metadata.")
+        return state, origin, survey
 
     async def _check_keyring(self, survey: Survey) -> None:
         """The security mode is in the keyring and not in the log, so an old file would undo it."""
@@ -188,23 +210,3 @@ def _check(order: RestoreOrder, differences: list[Difference]) -> None:
             f"{unknown[0].remedy} --dry-run lists all such volumes, and --skip-unknown goes on "
             "without them.",
         )
-
-
-def _parse(backup: bytes) -> MetaState:
-    def pieces() -> Iterator[bytes]:
-        reader = zstandard.ZstdDecompressor().stream_reader(backup)
-        while piece := reader.read(1 << 20):
-            if reader.tell() > BACKUP_BYTES_MAX:
-                raise CodecError(f"It has more than {BACKUP_BYTES_MAX} bytes.")
-            yield piece
-
-    try:
-        state = restore(pieces())
-        if state.cluster is None:
-            raise CodecError("It holds no cluster.")
-    except (CodecError, zstandard.ZstdError, ValueError, KeyError, TypeError) as error:
-        raise InvalidError(
-            f"The metadata backup cannot be read: {error}",
-            "Name another backup, or run the version of the metaserver that wrote this one.",
-        ) from None
-    return state

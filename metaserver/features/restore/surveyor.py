@@ -16,8 +16,16 @@ from typing import TypeVar
 
 from curve_py import clock
 from metaserver.domain.ports import UnreachableError
+from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
-from metaserver.domain.survey import Contents, SeenStore, Survey, SurveyGateway, leaders_of
+from metaserver.domain.survey import (
+    Contents,
+    CopyGateway,
+    SeenStore,
+    Survey,
+    SurveyGateway,
+    leaders_of,
+)
 from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.features.restore.reconciling.numbers import Numbers
 
@@ -42,10 +50,55 @@ class Surveyor:
         self._last_at = now
         self._heard[store.store_id] = now, cluster_id, store
 
-    async def survey(self, backup: MetaState) -> Survey:
-        """Raises UnreachableError if a leader changes meanwhile."""
+    async def _gather(self) -> None:
         if (seconds := self._first_at + _GATHER_SECONDS - clock.monotonic()) > 0:
             await asyncio.sleep(seconds)
+
+    async def reporting(self, cluster_id: bytes) -> tuple[bytes, list[Chunkserver]]:
+        """The cluster's id and its chunkservers. Without an id, all must be of one cluster.
+
+        Raises RefusedError.
+        """
+        await self._gather()
+        heard_ids = {each for each, _ in self._recent() if cluster_id in (b"", each)}
+        if not heard_ids:
+            raise RefusedError(
+                Reason.CONFLICT,
+                "No chunkserver has reported to these metaservers.",
+                "Check that the chunkservers run and list these metaservers, that these have the "
+                "present keyring, and that no old metaserver runs.",
+            )
+        if len(heard_ids) > 1:
+            raise RefusedError(
+                Reason.CONFLICT,
+                "Chunkservers of several clusters have reported to these metaservers.",
+                "Stop those of the other clusters, or set `cluster_id` on the metaservers.",
+            )
+        (cluster_id,) = heard_ids
+        return cluster_id, [store for each, store in self._recent() if each == cluster_id]
+
+    async def stamps(
+        self, stores: Iterable[Chunkserver], copies: CopyGateway
+    ) -> list[tuple[Chunkserver, bytes]]:
+        """The stamp of each store's copy. It leaves out the stores that do not answer."""
+        found: list[tuple[Chunkserver, bytes]] = []
+
+        async def ask(store: Chunkserver) -> None:
+            with contextlib.suppress(UnreachableError):
+                has_annex = (await self._gateway.describe_store(store)).has_annex
+                copy = await copies.read_copy(store, with_content=False) if has_annex else None
+                found.append((store, copy.stamp if copy else b""))
+
+        await _for_all(stores, ask)
+        return found
+
+    def _recent(self) -> list[tuple[bytes, Chunkserver]]:
+        since = clock.monotonic() - _FORGET_SECONDS
+        return [(cluster_id, store) for at, cluster_id, store in self._heard.values() if at > since]
+
+    async def survey(self, backup: MetaState) -> Survey:
+        """Raises UnreachableError if a leader changes meanwhile."""
+        await self._gather()
         stores: dict[bytes, SeenStore] = {}
         contents: dict[int, Contents] = {}
 
@@ -71,9 +124,8 @@ class Surveyor:
         assert backup.cluster is not None
         return [
             store
-            for at, cluster_id, store in self._heard.values()
+            for cluster_id, store in self._recent()
             if cluster_id == backup.cluster.cluster_id
-            and clock.monotonic() < at + _FORGET_SECONDS
             and not backup.chunkservers.get(store.store_id, store).is_removed
         ]
 

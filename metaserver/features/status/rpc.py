@@ -105,6 +105,7 @@ class StatusCalls(Calls):
     http_address: str = ""  # known once the port is bound
     crowding: Callable[[], Crowding | None] = lambda: None  # likewise
     space: Callable[[], FileSystemSpace | None] = lambda: None  # likewise
+    copy_trouble: Callable[[], str] = lambda: ""
 
     @rpc(ALL, on_followers=True)
     async def GetNodeStatus(self, request: pb.GetNodeStatusRequest, _: Any) -> pb.NodeStatus:
@@ -172,6 +173,7 @@ class StatusCalls(Calls):
             losses=losses,
             policy_troubles=policy_troubles,
             metadata_reverted=self._replicator.is_reverted,
+            metadata_copy_trouble=self.copy_trouble(),
             foreign_chunkservers=self._foreign_stores.addresses(),
             features_required=state.agreement.required,
             features_enabled=state.agreement.enabled,
@@ -234,6 +236,8 @@ class StatusCalls(Calls):
             snapshot_failure=replicator.snapshot_failure,
             wal_bytes=view.wal_bytes,
             contradicted=view.contradicted,
+            awaits_restore=replicator.is_to_be_restored,
+            configured_cluster_id=self._meta.configured_cluster_id,
             volume_count=state.plain_volume_count,
             pid=os.getpid(),
             hostname=socket.gethostname(),

@@ -88,6 +88,7 @@ data:
       if wait $!; then first=--bootstrap; elif [ $? != 3 ]; then exit 1; fi
       if [ "$first" != --bootstrap ] && [ -n "${FORMAT_PERMIT:-}" ]; then
         {{- include "curve.awaitPermit" . | nindent 8 }}
+        if grep -qsx "$own" /etc/curve/founding/restoring; then first=--restore; fi
       fi
     fi
     if [ -n "$first" ] && [ "$own" != "$given" ]; then echo "$own" > /data/id.new; sync /data/id.new; mv /data/id.new /data/node-id; fi

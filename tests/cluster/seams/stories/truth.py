@@ -243,6 +243,11 @@ def _has_a_bad_disk(truth: Truth, finding: Finding) -> bool:
     return truth.has(finding, _BAD_DISK)
 
 
+@claim("metadata_copy_failing")
+def _a_server_has_a_defect(truth: Truth, finding: Finding) -> bool:
+    return any(each.defects for each in truth.servers.members())
+
+
 @claim("metaserver_disk_low")
 def _lacks_space(truth: Truth, finding: Finding) -> bool:
     return truth.has(finding, {Defect.DISK_FULL})

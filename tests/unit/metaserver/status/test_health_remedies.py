@@ -66,6 +66,7 @@ IDS = [bytes([number + 1]) * 16 for number in range(len(STORES))]
 
 def troubled_servers():
     status = pb.ClusterStatus(metadata_reverted=True, foreign_chunkservers=["f:1"])
+    status.metadata_copy_trouble = "f:1: The store is too small."
     for store_id, fields in zip(IDS, STORES, strict=True):
         usual = {"state": pb.CHUNKSERVER_STATE_UP, "server": "s", "leader_count": 1}
         status.chunkservers.add(store_id=store_id, **usual | fields)

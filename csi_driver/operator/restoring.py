@@ -1,0 +1,111 @@
+"""`curve-operator restore-metadata`: starts new metaservers, and restores the metadata into them.
+
+The founding record gives each metaserver a new id (R1), and lists those ids under `restoring`. The
+Pods' start script passes --restore to a listed metaserver whose claim is new. Invariants: no
+claim is discarded while a metaserver with a log answers or may be about to, and every step can be
+repeated. Blocks, and raises CurveError and the Kubernetes client's errors.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+
+from lightkube.resources.core_v1 import ConfigMap
+
+from csi_driver.operator.founding import RESTORING, is_formed
+from csi_driver.operator.node_life import Life, life_of
+from csi_driver.operator.places import Place, discard, places_of
+from csi_driver.operator.release import Release
+from csi_driver.operator.replacing.successors import successor_of
+from curve_py.errors import ConflictError, CurveError, CurveTimeoutError
+from curve_py.proto import restore_pb2 as pb
+from curve_py.proto.meta_pb2 import GetNodeStatusRequest, NodeStatus
+from curve_py.service.meta_client import MetaClient
+
+START_SECONDS = 600.0
+_LOOK_SECONDS = 1.0
+
+
+@dataclass(frozen=True, slots=True)
+class Restore:
+    release: Release
+    client: MetaClient
+    addresses: Sequence[str]
+    record_name: str
+    metaserver_ids: Sequence[str]  # the chart's, in the order of `addresses`
+    note: Callable[[str], None]
+
+    def run(self, request: pb.RestoreMetadataRequest, accept_loss: bool) -> pb.RestoreReport:
+        record = self.release.find(ConfigMap, self.record_name)
+        if not (record and is_formed(record)):
+            raise ConflictError(
+                "This installation has formed no cluster.",
+                "To restore into it, install it with metaserver.restore=true, and repeat the "
+                "command.",
+            )
+        places, nodes = self._places(), self._nodes()
+        listed = (record.data or {}).get(RESTORING, "").split()
+        is_begun = bool(listed) and any(p.is_new or successor_of(p) in listed for p in places)
+        if not is_begun and (live := [node for node in nodes if not node.awaits_restore]):
+            raise ConflictError(
+                f"The metaserver {live[0].grpc_address} runs, and its log is newer than any copy.",
+                "See docs/guides/kubernetes-recovering.md, When most metaservers are lost.",
+            )
+        if not (is_begun or nodes):
+            if not accept_loss:
+                self._check_are_lost(places)
+            new = {self.metaserver_ids[each.ordinal]: successor_of(each) for each in places}
+            if len(new) < len(self.metaserver_ids):
+                raise ConflictError("Not every metaserver has a claim.", "Repeat the command.")
+            listed = list(new.values())
+            self._patch({**new, RESTORING: "\n".join(listed)})
+        for place in (each for each in places if successor_of(each) in listed):
+            self.note(f"{place.name} starts with an empty claim.")
+            discard(self.release, place)
+        self._await_leader()
+        report: pb.RestoreReport = self.client.call("RestoreMetadata", request)
+        if len(self._nodes()) == len(self.addresses):  # else one has yet to start
+            self._patch({RESTORING: None})
+        return report
+
+    def _places(self) -> list[Place]:
+        places = places_of(self.release.server_claims(), self.release.pods())
+        return [each for each in places if each.is_metaserver and not each.heir_of]
+
+    def _nodes(self) -> list[NodeStatus]:
+        nodes = []
+        for address in self.addresses:
+            with contextlib.suppress(CurveError):
+                nodes.append(self.client.ask(address, "GetNodeStatus", GetNodeStatusRequest()))
+        return nodes
+
+    def _check_are_lost(self, places: Sequence[Place]) -> None:
+        """A metaserver that is only down must keep its claim."""
+        nodes = self.release.nodes()
+        for place in places:
+            is_gone = place.node not in nodes
+            is_up = life_of(place.node, nodes, None, time.time()) is Life.SERVING
+            if not (place.is_new or is_gone or (is_up and place.has_found_no_data)):
+                raise ConflictError(
+                    f"{place.name} does not answer, but its claim may still have its log.",
+                    "If it has just started, repeat the command in a minute. To delete the claims "
+                    "of all metaservers anyway, give --accept-loss.",
+                )
+
+    def _await_leader(self) -> None:
+        self.note("Waiting for the new metaservers.")
+        deadline = time.monotonic() + START_SECONDS
+        while not any(node.leader_node_id for node in self._nodes()):
+            if time.monotonic() > deadline:
+                raise CurveTimeoutError(
+                    f"The new metaservers have no leader after {START_SECONDS:g} s.",
+                    "See `kubectl describe pod` for each, and repeat the command.",
+                )
+            time.sleep(_LOOK_SECONDS)
+
+    def _patch(self, entries: Mapping[str, str | None]) -> None:
+        api, namespace = self.release.api, self.release.namespace
+        api.patch(ConfigMap, self.record_name, {"data": entries}, namespace=namespace)

@@ -1,0 +1,154 @@
+"""What a restore starts from: a backup, the newest copy on the stores, or else an empty state.
+
+Invariants: a copy is used only if no chunkserver that has reported holds a newer readable one. If a
+newer one is unreadable, it may have revoked any key, so the restored cluster has none. Thread: the
+asyncio loop, with the parsing in worker threads.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable, Iterator
+from datetime import UTC, datetime
+
+import zstandard
+
+from curve_py.access.keyring import Keyring
+from curve_py.errors import InvalidError
+from metaserver.domain.codec import CodecError
+from metaserver.domain.results import Reason, RefusedError
+from metaserver.domain.state import MetaState
+from metaserver.domain.state_file import restore
+from metaserver.domain.survey import CopyGateway
+from metaserver.features.chunkservers.records import Chunkserver
+from metaserver.features.members.records import Cluster
+from metaserver.features.restore.copy_format import Stamp, snapshot_of
+from metaserver.features.restore.records import Difference
+from metaserver.features.restore.surveyor import Surveyor
+
+BACKUP_BYTES_MAX = 2 << 30  # after decompression
+_UNREADABLE = (CodecError, zstandard.ZstdError, ValueError, KeyError, TypeError)
+
+
+def parse_backup(backup: bytes) -> MetaState:
+    """Raises InvalidError."""
+
+    def pieces() -> Iterator[bytes]:
+        reader = zstandard.ZstdDecompressor().stream_reader(backup)
+        while piece := reader.read(1 << 20):
+            if reader.tell() > BACKUP_BYTES_MAX:
+                raise CodecError(f"It has more than {BACKUP_BYTES_MAX} bytes.")
+            yield piece
+
+    try:
+        return _parse(pieces())
+    except _UNREADABLE as error:
+        raise InvalidError(
+            f"The metadata backup cannot be read: {error}",
+            "Name another backup, or run the version of the metaserver that wrote this one.",
+        ) from None
+
+
+def _parse(pieces: Iterable[bytes]) -> MetaState:
+    state = restore(pieces)
+    if state.cluster is None:
+        raise CodecError("It holds no cluster.")
+    return state
+
+
+class StoreCopies:
+    """One per process."""
+
+    def __init__(
+        self,
+        surveyor: Surveyor,
+        gateway: CopyGateway,
+        keyring: Callable[[], Keyring],
+        cluster_id: bytes,
+        cluster_name: str,
+    ) -> None:
+        """An empty `cluster_id` stands for that of the chunkservers."""
+        self._surveyor, self._gateway, self._keyring = surveyor, gateway, keyring
+        self._cluster_id, self._cluster_name = cluster_id, cluster_name
+
+    async def newest(
+        self, at_ms: int, *, may_be_empty: bool
+    ) -> tuple[MetaState, list[Difference], set[bytes]]:
+        """Returns the state, the report's lines about it, and the stores that were asked.
+
+        Raises RefusedError or UnreachableError.
+        """
+        cluster_id, stores = await self._surveyor.reporting(self._cluster_id)
+        held = await self._surveyor.stamps(stores, self._gateway)
+        asked = {store.store_id for store, _ in held}
+        unreadable: list[Difference] = []
+        newest = max((stamp for _, stamp in held), default=b"")
+        for store, listed in sorted(held, key=lambda each: each[1], reverse=True):
+            if not listed:
+                break
+            try:
+                state, stamp = await self._read(store, listed)
+            except _UNREADABLE as error:
+                text = f"The copy on the chunkserver {store.data_address} cannot be read: {error}"
+                unreadable.append(Difference("copy_unreadable", store.data_address, text))
+                continue
+            lines = [_copy_used(store, stamp), *unreadable]
+            if listed != newest and state.keys:
+                state.keys.clear()
+                lines.append(_keys_lost("A newer copy is unreadable, and may have revoked keys."))
+            return state, lines, asked
+        if not may_be_empty:
+            raise RefusedError(Reason.CONFLICT, "No chunkserver has a copy of the metadata yet.")
+        state = MetaState()
+        state.cluster = Cluster(cluster_id, self._cluster_name, at_ms)
+        return state, [_NO_COPY, _keys_lost("No copy has the keys."), *unreadable], asked
+
+    async def _read(self, store: Chunkserver, listed: bytes) -> tuple[MetaState, Stamp]:
+        copy = await self._gateway.read_copy(store, with_content=True)
+        if copy.stamp != listed:  # the store has found corruption, so the choice begins again
+            raise RefusedError(Reason.CONFLICT, f"The copy on {store.data_address} has changed.")
+        stamp, keyring = Stamp.parse(copy.stamp), self._keyring()
+        state = await asyncio.to_thread(lambda: _parse([snapshot_of(keyring, stamp, copy.content)]))
+        return state, stamp
+
+
+def forget_guesses(state: MetaState, stated_ids: Iterable[int]) -> None:
+    """Drops each stated volume that the last restore has recovered, with its recovered snapshots
+    and clones. The copy holds the layout that was guessed then, which the operator now corrects.
+    """
+    at_ms = state.restoration.at_ms if state.restoration else None
+    guessed = [each for each in state.volumes.values() if each.created_at_ms == at_ms]
+    ids = set(stated_ids)
+    wrong = {(each.pool_id, each.placement_id) for each in guessed if each.volume_id in ids}
+    for volume in guessed:
+        if (volume.pool_id, volume.placement_id) in wrong:
+            state.drop_volume(volume)
+
+
+def _copy_used(store: Chunkserver, stamp: Stamp) -> Difference:
+    when = datetime.fromtimestamp(stamp.at_ms // 1000, UTC)
+    return Difference(
+        "copy_used",
+        store.data_address,
+        f"The backup is the copy on the chunkserver {store.data_address}. It has all changes up to "
+        f"{when:%Y-%m-%d %H:%M:%S} UTC.",
+        "If nothing was changed after that time, ignore the lines about later changes.",
+    )
+
+
+def _keys_lost(why: str) -> Difference:
+    return Difference(
+        "keys_lost",
+        "keys",
+        f"{why} The cluster therefore accepts no earlier key.",
+        "If it had keys, create them again, also those of nodes and services.",
+    )
+
+
+_NO_COPY = Difference(
+    "no_copy",
+    "metadata",
+    "No chunkserver has a readable copy of the metadata, so all pools, volumes and snapshots get "
+    "new names, and all settings are lost.",
+    "Check that every chunkserver runs. If a repository has a backup, restore with --from instead.",
+)
