@@ -148,3 +148,32 @@ def test_a_volume_is_deleted_while_a_replica_is_down(small: RunningCluster) -> N
             "every replica is empty",
             seconds=SPACE_BACK_SECONDS,
         )
+
+
+def test_scattered_writes_below_a_snapshot_outlast_a_crash_and_fill_all_stores_alike(
+    small: RunningCluster,
+) -> None:
+    """Their reservations are more than twice the free space, and their data is a sixth of it."""
+    sector, blocks = 4096, random.Random(1).sample(range(256 * MIB // BLOCK), 1500)
+    with small.connect() as cluster:
+        cluster.volumes().create("ledger", 256 * MIB)
+        with cluster.volumes().open("ledger") as volume, ThreadPoolExecutor(32) as pool:
+            for at in range(0, 40 * MIB, MIB):
+                volume.write(at, b"a" * MIB)
+            cluster.snapshots().create(["ledger@before"])
+            writes = [pool.submit(volume.write, each * BLOCK, b"b" * sector) for each in blocks]
+            writes[len(writes) // 2].result()
+            small.crash(*(server.name for server in small.description.chunkservers))
+            small.start()
+            for write in writes:
+                write.result()
+            assert all(volume.read(each * BLOCK, sector) == b"b" * sector for each in blocks)
+        data_bytes = 40 * MIB + len(blocks) * sector
+        eventually(
+            lambda: used(cluster),
+            "each store holds the data and little else",
+            holds=lambda sizes: all(data_bytes <= each <= data_bytes + 2 * MIB for each in sizes),
+            seconds=SPACE_BACK_SECONDS,
+        )
+        cluster.snapshots().delete("ledger@before")
+        cluster.volumes().delete("ledger")
