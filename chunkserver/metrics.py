@@ -99,7 +99,7 @@ _COUNTERS = declare(
     load_misses="Times that a request needed data which its volume had not loaded yet.",
     scrub_passes="Complete scrubs.",
     scrub_damaged_blocks="Corrupt blocks that scrub found.",
-    scrub_damaged_pages="Corrupt pages, roots and segments of the delta log that scrub found.",
+    scrub_damaged_pages="Corrupt pages, roots and segments of the delta log that were found.",
     scrub_chunks_compared="Chunks whose replicas scrub compared.",
     scrub_chunks_differ="Chunks whose replicas differed.",
 )

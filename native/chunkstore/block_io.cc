@@ -43,6 +43,10 @@ void ChunkStore::read(ReadOp* op) {
 void State::start_read(ReadOp* op) {
   const Page* page = find_page(op->hold.page);
   const uint32_t slot = op->block % kBlocksPerPage;
+  if (page && page->lost && !CURVE_MUTANT("r25_lost_page_reads_as_zeros")) {
+    store->release_checksums(&op->hold);
+    return complete_later(op, -EILSEQ);
+  }
   op->seen = state_of(page, slot);
   const uint16_t wanted = op->seen.written & sector_mask(op->first_sector, op->sectors);
   if (wanted == 0) {
@@ -113,8 +117,10 @@ void State::end_read(ReadOp* op) {
     ++read_errors;
     return finish_read(op, op->file_op.result);
   }
-  if (op->fetches && op->hold.result < 0)
-    return finish_read(op, CURVE_MUTANT("r25_lost_checksum_is_not_needed") ? 0 : op->hold.result);
+  if (op->fetches && op->hold.result < 0) return finish_read(op, op->hold.result);
+  if (op->fetches && lost.contains(op->hold.page) &&
+      CURVE_MUTANT("r25_lost_checksum_is_not_needed"))
+    return finish_read(op, 0);
   // Fetched checksums may be newer than the data. The second attempt has them from its start.
   if (op->fetches)
     return expect_current(op, op->expected) && check_read(op) ? finish_read(op, 0) : start_read(op);
@@ -208,8 +214,11 @@ void State::start_write(WriteOp* op) {
   State& s = *this;
   if (s.failed) return s.complete_later(op, -EIO);
   assert(op->block < kBlocksPerChunk);
-  op->page = s.page_for(page_id(op->copyset, op->chunk, op->block));
+  const PageId id = page_id(op->copyset, op->chunk, op->block);
+  if (op->refills && !lost.contains(id)) return s.complete_later(op, 0);
+  op->page = s.page_for(id);
   if (op->page == PageMap::kNone) return s.complete_later(op, -ENOSPC);
+  if (!op->refills && skips_change(op->page, op->index)) return s.complete_later(op, 0);
   Page& page = s.map.page(op->page);
   const uint32_t slot = op->block % kBlocksPerPage;
   const Entry* entry = page.find(slot);

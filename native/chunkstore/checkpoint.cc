@@ -187,6 +187,7 @@ void State::flush() {
 // If the page's checksums were not in memory, `out` has its old slot.
 void State::serialize_page(uint32_t number, uint32_t slot, PageSlot& out) {
   Page& page = map.page(number);
+  if (page.lost) return void(out = {});  // since its run began; no root names this slot
   checksums.merge(page, out.crcs);
   std::memset(&out, 0, offsetof(PageSlot, crcs));
   out.holes = {};
@@ -291,10 +292,16 @@ void State::on_old_slots_read(io::Op* file_op) {
       writer.unread &= ~(1u << at);
   }
   writer.attempts = writer.unread >> first & 1 ? writer.attempts + 1 : 1;
+  if (writer.attempts > kSlotReadAttempts) {
+    self.lose_slot(writer.first_page + first, file_op->result);
+    if (file_op->result >= 0) {
+      writer.unread &= ~(1u << first);
+      writer.attempts = 1;
+    }
+  }
   if (writer.unread != 0 && writer.attempts <= kSlotReadAttempts)
     return self.read_old_slots(writer);
   --c.reading;
-  if (writer.unread != 0) self.lose_slot(writer.first_page + first, file_op->result);
   if (CURVE_MUTANT("r25_checkpoint_needs_space_in_the_cache") && self.cache.is_full())
     return self.end_writer(writer, -ENOSPC);
   if (writer.unread != 0 || c.error != 0) return self.end_writer(writer, c.error ? c.error : -EIO);
@@ -412,6 +419,8 @@ void State::write_root() {
     header.sweep_page = log.table().empty() ? 0 : log.sweep_page();
     header.blobs = static_cast<uint32_t>(c.blobs.size());
     header.body_crc = c.body_crc;
+    header.has_ids = 1;
+    header.ids = map.ids();
     header.copy = copy;
     header.crc = seal_of(header);
   }

@@ -58,7 +58,7 @@ uint32_t newer_checksums(const Page& page) {
 }
 
 bool must_fetch(const Page& page) {
-  if (page.cached != nullptr) return false;
+  if (page.cached != nullptr || page.lost) return false;
   const uint32_t newer = newer_checksums(page);
   uint32_t written = 0;
   for (const Entry& entry : std::span(page.entries, std::popcount(page.present)))

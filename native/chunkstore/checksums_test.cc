@@ -1,6 +1,8 @@
 // R25: what a store reads, keeps and refuses when its cache holds the checksums of a few pages.
 #include <gtest/gtest.h>
 
+#include <cstring>
+
 #include "native/chunkstore/testing/store_test.h"
 #include "native/sim/disk.h"
 #include "native/sim/world.h"
@@ -128,23 +130,80 @@ TEST_F(CachedChecksumsTest, ManyUnsavedOnesAskForACheckpoint) {
   EXPECT_LT(store()->usage().memory_bytes, bytes);
 }
 
-TEST_F(CachedChecksumsTest, ABadSlotFailsTheStoreAndIsLostAtTheNextStart) {
+TEST_F(CachedChecksumsTest, ABadSlotFailsOnlyTheReadsOfItsPage) {
   corrupt_slot();
   const uint64_t before = slots_read();
-  EXPECT_EQ(read(kLast), -EIO);
+  EXPECT_EQ(read(kLast), -EILSEQ);
   EXPECT_EQ(slots_read() - before, 3u);
+  EXPECT_FALSE(store()->failed());
+  read_others();
+  restart();
+  EXPECT_EQ(store()->lost_pages(), std::set({PageId{1, chunk(kLast), 0}}));
+}
+
+// The slot is good again, but the page has skipped a write since.
+TEST_F(CachedChecksumsTest, APageStaysLostUntilItsRefillIsInACheckpoint) {
+  const PageId id{1, chunk(kLast), 0};
+  corrupt_slot();
+  EXPECT_EQ(scrub(kLast), -EILSEQ);
+  node.disk->find("/data")->page(scrubbed.offset_bytes / kStructBytes)[offsetof(PageSlot, crcs)] ^=
+      std::byte{1};
+  ASSERT_EQ(write(kLast, UINT16_MAX, 2), 0);
+  EXPECT_EQ(store()->page_index(id), index);
+  ASSERT_EQ(store().checkpoint({}), 0);
+  for (const bool is_saved : {false, true}) {
+    restart();
+    EXPECT_EQ(read(kLast), -EILSEQ);
+    ASSERT_TRUE(store()->begin_refill(id));
+    store()->end_refill(id, std::array<uint16_t, kBlocksPerPage>{0b10}, index);
+    if (is_saved) {
+      ASSERT_EQ(store().checkpoint({}), 0);
+    }
+  }
+  restart();
+  EXPECT_EQ(store()->pages_lost(), 0u);
+  EXPECT_EQ(store()->coverage(1, chunk(kLast), 0).holes, 0b10);
+}
+
+TEST_F(CachedChecksumsTest, ASlotThatCannotBeReadFailsTheStoreAndLosesNothing) {
+  node.disk->refuse_reads(1, 3);
+  EXPECT_EQ(read(kLast), -EIO);
   EXPECT_TRUE(store()->failed());
   restart();
-  EXPECT_EQ(store()->pages_lost(), 1u);
+  EXPECT_EQ(read(kLast), 1);
+}
+
+TEST_F(CachedChecksumsTest, AStartNamesManyErasedPagesOrSaysThatItCannot) {
+  ASSERT_EQ(store().checkpoint({{1, {}}}), 0);
+  std::vector<uint64_t> slots;
+  for (uint32_t page = 0; page < kPages; ++page) {
+    ASSERT_EQ(scrub(page), 0);
+    slots.push_back(scrubbed.offset_bytes / kStructBytes);
+  }
+  const auto erase = [&](uint32_t page) {
+    std::memset(node.disk->find("/data")->page(slots[page]), 0, kStructBytes);
+  };
+  std::set<PageId> erased;
+  for (uint32_t page = 0; page < kPages; ++page) {
+    if (page >= 50 && page % 5 != 0) continue;
+    erase(page);
+    erased.insert({1, chunk(page), 0});
+  }
+  restart();
+  EXPECT_EQ(store()->lost_pages(), erased);
+  EXPECT_FALSE(store()->group_blobs()[0].pages_lost);
+  for (uint32_t page = 0; page < kPages; ++page) erase(page);
+  restart();
+  EXPECT_TRUE(store()->group_blobs()[0].pages_lost);
 }
 
 TEST_F(CachedChecksumsTest, ACheckpointCarriesNothingOverFromABadSlot) {
   corrupt_slot();
   for (uint16_t block = 1; block < 6; ++block)
     ASSERT_EQ(store().write(1, chunk(kLast), block, UINT16_MAX, 3, ++index), 0);
-  EXPECT_EQ(store().checkpoint({}), -EIO);
+  EXPECT_EQ(store().checkpoint({}), 0);
   restart();
-  EXPECT_EQ(store()->pages_lost(), 1u);
+  EXPECT_EQ(store()->lost_pages(), std::set({PageId{1, chunk(kLast), 0}}));
 }
 
 TEST_F(CachedChecksumsTest, AReadErrorThatPassesDoesNoHarm) {

@@ -70,7 +70,7 @@ Page* State::find_page(const PageId& id) {
 }
 
 BlockState State::state_of(const Page* page, uint32_t slot) {
-  const Entry* entry = page ? page->find(slot) : nullptr;
+  const Entry* entry = page && !page->lost ? page->find(slot) : nullptr;
   return entry ? BlockState{places_of(*page, slot, *entry), entry->written} : BlockState{};
 }
 
@@ -83,6 +83,7 @@ std::optional<uint32_t> ChunkStore::checksum(CopysetId copyset, const ChunkKey& 
   const auto block = static_cast<uint16_t>(sector / kSectorsPerBlock);
   const uint32_t slot = block % kBlocksPerPage, within = sector % kSectorsPerBlock;
   const Page* page = state_->find_page(page_id(copyset, chunk, block));
+  if (page && page->lost) return std::nullopt;
   assert(page && page->find(slot) && page->find(slot)->written >> within & 1);
   BlockChecksums crcs{};
   if (state_->checksums.get(*page, slot, static_cast<uint16_t>(1u << within), crcs) != 0)
@@ -118,12 +119,12 @@ uint16_t ChunkStore::packed_sectors(CopysetId copyset, const ChunkKey& chunk,
   if (number == PageMap::kNone) return 0;
   const Page& page = state_->map.page(number);
   const uint32_t slot = block % kBlocksPerPage;
-  return page.packed >> slot & 1 ? page.find(slot)->written : 0;
+  return !page.lost && page.packed >> slot & 1 ? page.find(slot)->written : 0;
 }
 
 bool ChunkStore::is_mapped(CopysetId copyset, const ChunkKey& chunk, uint16_t block) const {
   const uint32_t number = state_->map.find(page_id(copyset, chunk, block));
-  if (number == PageMap::kNone) return false;
+  if (number == PageMap::kNone || state_->map.page(number).lost) return false;
   const Entry* entry = std::as_const(state_->map).page(number).find(block % kBlocksPerPage);
   return entry != nullptr && entry->physical != 0;
 }
@@ -140,6 +141,7 @@ Coverage ChunkStore::coverage(CopysetId copyset, const ChunkKey& chunk, uint16_t
   const uint32_t number = state_->map.find(page_id(copyset, chunk, block));
   if (number == PageMap::kNone) return {};
   const Page& page = state_->map.page(number);
+  if (page.lost) return {.data = UINT16_MAX};
   const Entry* entry = page.find(block % kBlocksPerPage);
   return {entry ? entry->written : uint16_t{0}, page.holes_of(block % kBlocksPerPage)};
 }
@@ -153,7 +155,7 @@ bool ChunkStore::has_page(const PageId& id) const { return state_->map.find(id) 
 
 void State::mark_dirty(uint32_t number) {
   Page& page = map.page(number);
-  if (page.dirty) return;
+  if (page.dirty || page.lost) return;
   page.dirty = true;
   dirty.set(number);
   ++dirty_count;
@@ -234,6 +236,11 @@ bool ChunkStore::map_block(CopysetId copyset, const ChunkKey& chunk, uint16_t bl
   assert(block < kBlocksPerChunk && physical != 0 && physical <= state_->space.total());
   const uint32_t number = state_->page_for(page_id(copyset, chunk, block));
   if (number == PageMap::kNone) return false;
+  if (state_->skips_change(number, index)) {
+    state_->space.reference(physical);  // it is freed as if it had been mapped
+    state_->space.unreference(physical);
+    return true;
+  }
   Page& page = state_->map.page(number);
   const uint32_t slot = block % kBlocksPerPage;
   assert(!(page.busy >> slot & 1));
@@ -253,6 +260,7 @@ void ChunkStore::clear(CopysetId copyset, const ChunkKey& chunk, uint16_t block,
   assert(!checkpoint_running());
   const uint32_t number = state_->map.find(page_id(copyset, chunk, block));
   if (number == PageMap::kNone) return;  // thin already: nothing that replay could bring back
+  if (state_->skips_change(number, index)) return;
   Page& page = state_->map.page(number);
   const uint32_t slot = block % kBlocksPerPage;
   assert(!(page.busy >> slot & 1));
@@ -287,6 +295,7 @@ bool ChunkStore::punch(CopysetId copyset, const ChunkKey& chunk, uint16_t block,
   if (CURVE_MUTANT("r15_hole_needs_a_page_to_exist") && !has_page(id)) return true;
   const uint32_t number = state_->page_for(id);
   if (number == PageMap::kNone) return false;
+  if (state_->skips_change(number, index)) return true;
   clear(copyset, chunk, block, mask, index);
   Page& page = state_->map.page(number);
   const uint32_t slot = block % kBlocksPerPage;
@@ -294,8 +303,7 @@ bool ChunkStore::punch(CopysetId copyset, const ChunkKey& chunk, uint16_t block,
   return true;
 }
 
-void State::drop_page(uint32_t number) {
-  Page& page = map.page(number);
+void State::empty_page(Page& page) {
   const Entry* entry = page.entries;
   for (uint64_t left = page.present; left != 0; left &= left - 1, ++entry) {
     const auto slot = static_cast<uint32_t>(std::countr_zero(left));
@@ -304,6 +312,12 @@ void State::drop_page(uint32_t number) {
   map.clear(page);
   checksums.drop(page);
   cache.drop(page);
+}
+
+void State::drop_page(uint32_t number) {
+  Page& page = map.page(number);
+  empty_page(page);
+  if (page.lost) lost.erase(page.id);
   mark_clean(number);
   log.forget(number);
   map.remove(number);
@@ -343,7 +357,7 @@ uint32_t ChunkStore::forget_empty_pages(uint32_t from, uint32_t pages_max,
     from = static_cast<uint32_t>(number);
     if (pages_max == 0) return from;
     const Page& page = std::as_const(state_->map).page(from);
-    if (page.busy == 0 && goes(page.id, page.index)) state_->drop_page(from);
+    if (page.busy == 0 && !page.lost && goes(page.id, page.index)) state_->drop_page(from);
     ++from;
   }
   return 0;
@@ -384,6 +398,7 @@ uint64_t ChunkStore::covered_in_page(const PageId& id) const {
   const uint32_t number = state_->map.find(id);
   if (number == PageMap::kNone) return 0;
   const Page& page = state_->map.page(number);
+  if (page.lost) return (uint64_t{1} << blocks_in_page(id.page)) - 1;
   uint64_t covered = page.present;
   for (uint32_t slot = 0; page.holes && slot < kBlocksPerPage; ++slot)
     covered |= uint64_t{page.holes[slot] != 0} << slot;
@@ -558,7 +573,7 @@ Outcome ChunkStore::check() const {
   for (uint32_t number = 0; number < s.map.numbers_end(); ++number) {
     const Page& page = s.map.page(number);
     if (!page.live) continue;
-    for (const NewerField& field : std::span(page.newer, page.newer_count)) {
+    for (const NewerField& field : std::span(page.newer, page.lost ? 0 : page.newer_count)) {
       const BlockState block = State::state_of(&page, field.position / kSectorsPerBlock);
       const uint16_t fields = block.written | (block.packed ? cell_fields(block.packed) : 0);
       if (!(fields >> field.position % kSectorsPerBlock & 1))

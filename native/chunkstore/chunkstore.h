@@ -25,6 +25,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -100,8 +101,8 @@ struct PageId {
 };
 
 // Keeps the checksums of a page in memory, from `done` until its release. It is for the page of
-// that id, even if that is dropped or created meanwhile. -EIO: the page's slot is bad, and the
-// store is failed().
+// that id, even if that is dropped or created meanwhile. A lost page has none. -EIO: the device
+// cannot read the page's slot, and the store is failed().
 struct ChecksumHold : io::Op {
   PageId page;
   bool background = false;  // the checksums do not displace those that clients use
@@ -109,7 +110,7 @@ struct ChecksumHold : io::Op {
 };
 
 // The checksums of a page's written sectors at the moment of the call. -EAGAIN: a checkpoint has
-// replaced the slot before it was read.
+// replaced the slot before it was read, or the page is lost.
 struct ChecksumsOp : io::Op {
   PageId page;
   PageChecksums crcs;
@@ -171,7 +172,8 @@ struct WriteOp : io::Op {  // result 0 or -errno; the map changes when done
   bool may_pack = false;    // if the block is not mapped yet
   uint16_t unverified = 0;  // sectors that are carried along with their checksums, even if corrupt
   uint16_t damaged = 0;     // in `from`: not written if the map has them with the same checksum
-  uint16_t bad = 0;         // out: carried sectors that were corrupt or unreadable
+  bool refills = false;  // it has an effect only on a lost page, and any other write has none there
+  uint16_t bad = 0;      // out: carried sectors that were corrupt or unreadable
   // of the store:
   std::array<io::FileOp, 8> file_ops;
   std::array<iovec, 8> iov{};
@@ -267,7 +269,7 @@ struct DeltaLogOptions {
 struct GroupBlob {  // owner's state of one copyset in the checkpoint root
   CopysetId copyset = 0;
   std::vector<std::byte> bytes;
-  bool pages_lost = false;  // of the copyset, damaged at open()
+  bool pages_lost = false;  // open() misses pages of the copyset, and cannot tell which
 };
 
 struct Usage {
@@ -317,9 +319,9 @@ class ChunkStore {
   // Ends the store at `path`, if there is one: durably no superblock any more.
   static Outcome erase(io::Loop& loop, const std::string& path);
   // Reads superblock, root and every page; refuses damage with a sentence that says which structure
-  // at which offset, what was expected and found, and what to do. A page that is damaged is lost
-  // (pages_lost()): what it mapped reads as unwritten, so that its copyset (group_blobs()) may not
-  // be used before it has been filled from its peers (R5, R10). kLocked when another process has
+  // at which offset, what was expected and found, and what to do. A page that is damaged becomes
+  // one of lost_pages(). If its id is unknown, what it mapped reads as unwritten, so its copyset
+  // (group_blobs()) may not be used before a backfill (R5, R10). kLocked when another process has
   // it.
   // `read_only`: for inspection; changes nothing, and nothing but the map may be asked.
   static Result<std::unique_ptr<ChunkStore>> open(io::Loop& loop, base::BufferPool& pool,
@@ -435,8 +437,19 @@ class ChunkStore {
   uint64_t blocks_loose() const;  // free, neither set aside nor kept; whatever there is of pages
   bool has_page(const PageId& id) const;
 
+  // R25. A lost page covers all its sectors, has no places for them, and fails their reads. Writes
+  // and discards only raise its index. It stays lost across restarts until its owner refills it.
+  const std::set<PageId>& lost_pages() const;
+  bool is_lost(const PageId& id) const;
+  bool has_lost_pages(CopysetId copyset) const;
+  // These three are not for the time of a checkpoint. The first frees all that the page holds,
+  // before the writes that refill it. False: a write to the page still runs.
+  [[nodiscard]] bool begin_refill(const PageId& id);
+  void end_refill(const PageId& id, std::span<const uint16_t, kBlocksPerPage> holes, Index index);
+  void drop_lost_pages(CopysetId copyset);
+
   // Scrub: reads a page as the durable root names it. One that is damaged is written again by the
-  // next checkpoint, or fails the store if its checksums are not in memory.
+  // next checkpoint, or is lost if its checksums are not in memory.
   void check_page(CheckPageOp* op);
   // Scrub: reads both superblocks, which are written anew where they are damaged, and the durable
   // root, for which another checkpoint is needed then.
@@ -488,8 +501,8 @@ class ChunkStore {
   io::Silence silence() const;                          // of its file
   io::Work work() const;                                // likewise
   void read_anywhere(io::FileOp* op, uint64_t random);  // one sector, to time the device
-  // A write or sync of the device failed (never retried), or a slot is lost: no checkpoint any
-  // more.
+  // A write or sync of the device failed (never retried), or it cannot read a slot: no checkpoint
+  // any more.
   bool failed() const;
   bool has_lost_a_slot() const;
   // Compares maps, reference counts and free space, block by block. Slow: tests and simulation.

@@ -137,7 +137,7 @@ class CrashRun {
   ChunkStore& store() { return *process().store.store; }
   // Only in this way may a store that runs refuse: a write of a slot was lost (R25).
   bool has_lost_a_slot() {
-    return lossy_ && cache_bytes_ != 0 && node_.process && store().has_lost_a_slot();
+    return lossy_ && cache_bytes_ != 0 && node_.process && !store().lost_pages().empty();
   }
   void fail(std::string what) {
     if (failure_.empty() && (what.starts_with("check: ") || !has_lost_a_slot()))

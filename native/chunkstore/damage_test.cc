@@ -193,11 +193,12 @@ TEST_F(DamageTest, ABadPageIsLostAndTheRestIsThere) {
   real.flip(geometry.page_offset(1, 0) + 3000, 2);
   store.open();
   EXPECT_EQ(store->pages_lost(), 1u);
-  EXPECT_TRUE(store->group_blobs()[0].pages_lost);
+  EXPECT_TRUE(store->is_lost({1, kChunk, 1}));
   EXPECT_EQ(store.read(1, kChunk, 5), Content(kSectorsPerBlock, 41));
   EXPECT_FALSE(store->is_mapped(1, kChunk, 70));
   EXPECT_TRUE(store->check().ok());
-  store.write(1, kChunk, 70, 0x00ff, 42, 11);  // as the peers give it
+  store->drop_lost_pages(1);
+  store.write(1, kChunk, 70, 0x00ff, 42, 11);  // as a backfill gives it
   EXPECT_EQ(store.checkpoint({{1, bytes_of("blob")}}), 0);
   store.reopen();
   EXPECT_EQ(store->pages_lost(), 0u);

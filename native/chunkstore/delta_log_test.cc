@@ -165,7 +165,8 @@ TEST_F(Deltas, WithBothCopiesOnlyThePagesInTheSegmentsRangeAreLost) {  // R5
   for (const uint32_t copy : {0, 1}) damage(0, copy);
   store.reopen();
   EXPECT_EQ(store->pages_lost(), 100u);
-  EXPECT_TRUE(store->group_blobs()[0].pages_lost);
+  EXPECT_EQ(store->lost_pages().size(), 100u);
+  store->drop_lost_pages(1);
   std::fill(values.begin() + 200, values.begin() + 300, 0);
   checkpoint();
   restart_and_expect_content();

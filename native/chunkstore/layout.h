@@ -63,6 +63,29 @@ struct Superblock {
 static_assert(sizeof(Superblock) == kStructBytes);
 static_assert(std::is_trivially_copyable_v<Superblock>);
 
+// The ids of all named pages, folded by XOR into three rows. Page number n counts in place n modulo
+// the length of each row. The id of a page that cannot be read follows from those of the others.
+struct IdParity {
+  static constexpr std::array<uint32_t, 3> kRowLengths = {53, 55, 57};
+  struct Sum {
+    uint64_t copyset, volume;
+    uint32_t chunk, page;
+  };
+  static std::array<uint32_t, 3> places_of(uint32_t number) {
+    const auto [a, b, c] = kRowLengths;
+    return {number % a, a + number % b, a + b + number % c};
+  }
+  void toggle(uint32_t number, const PageId& id) {
+    for (const uint32_t place : places_of(number)) {
+      sums[place].copyset ^= id.copyset;
+      sums[place].volume ^= id.chunk.volume;
+      sums[place].chunk ^= id.chunk.chunk;
+      sums[place].page ^= id.page;
+    }
+  }
+  std::array<Sum, kRowLengths[0] + kRowLengths[1] + kRowLengths[2]> sums;
+};
+
 // A root: header (two copies), then `pages` names, then the block of each of `extents` extents,
 // then `log_segments` segments of the delta log, then the blobs: a head and its bytes each.
 struct RootHeader {
@@ -81,7 +104,9 @@ struct RootHeader {
   uint32_t extents;
   uint32_t log_segments;
   uint32_t sweep_page;  // where the sweep of the delta log goes on
-  std::array<std::byte, 4004> spare;
+  uint32_t has_ids;     // 0: a program before 0.6.0 wrote the root
+  IdParity ids;
+  std::array<std::byte, 40> spare;
 };
 static_assert(sizeof(RootHeader) == kStructBytes);
 
@@ -104,6 +129,9 @@ struct PageName {
   static PageName of(uint32_t crc, uint32_t slot, uint64_t version) {
     return {crc, 1 | slot << 1 | static_cast<uint32_t>(version) << 2};
   }
+  // The name of a lost page matches no content, so every later start finds the page lost too.
+  PageName as_lost() const { return of(0, slot(), 0); }
+  bool is_lost() const { return *this == as_lost(); }
   bool operator==(const PageName&) const = default;
 };
 static_assert(sizeof(PageName) == 8);

@@ -26,7 +26,8 @@ void ChunkStore::check_page(CheckPageOp* op) {
   State& s = *state_;
   const uint32_t number = s.map.find(op->id);
   op->store = this;
-  if (number == PageMap::kNone || !s.names[number].used() || checkpoint_running())
+  if (number == PageMap::kNone || !s.names[number].used() || s.names[number].is_lost() ||
+      checkpoint_running())
     return s.complete_later(op, -ENOENT);
   op->number = number;
   op->crc = s.names[number].crc;
@@ -47,7 +48,7 @@ void State::on_check_page(io::Op* file_op) {
   auto* op = static_cast<CheckPageOp*>(file_op->owner);
   State& s = *op->store->state_;
   const bool same = !op->store->checkpoint_running() && s.version == op->version &&
-                    s.map.find(op->id) == op->number;
+                    s.map.find(op->id) == op->number && !s.names[op->number].is_lost();
   const bool bad =
       file_op->result < 0 || base::crc32c(op->buffer.bytes().first(kStructBytes)) != op->crc;
   Page& page = s.map.page(op->number);
@@ -61,7 +62,8 @@ void State::on_check_page(io::Op* file_op) {
   op->hold.owner = op;
   op->hold.done = [](io::Op* hold) {
     auto* check = static_cast<CheckPageOp*>(hold->owner);
-    if (hold->result == 0) check->result = 0;  // the error has passed
+    if (hold->result == 0 && !check->store->is_lost(check->id))
+      check->result = 0;  // the error has passed
     check->store->release_checksums(&check->hold);
     check->done(check);
   };

@@ -342,6 +342,7 @@ Outcome State::read_root() {
 
 Outcome State::read_root_body(const RootHeader& header, uint64_t offset) {
   version = header.version;
+  if (header.has_ids) root_ids = header.ids;
 
   Aligned body((header.body_bytes + kStructBytes - 1) / kStructBytes * kStructBytes + kStructBytes);
   for (uint64_t at = 0; at < header.body_bytes; at += kScanBytes) {
@@ -465,6 +466,7 @@ Outcome State::read_pages() {
     }
   }
   if (auto outcome = read_extents(); !outcome) return outcome;
+  identify_bad_pages();
   replay.reset();
   cache.end_loading();
   space.end_loading();
@@ -523,10 +525,10 @@ Outcome State::read_pages_singly(uint32_t from, uint32_t to, uint32_t slot) {
   return {};
 }
 
-// What it mapped must come from the peers; its place in the pool is free.
+// What it mapped must come from the peers.
 void State::lose_page(uint32_t number, const Error& error) {
   ++pages_lost;
-  names[number] = {};
+  bad_numbers.push_back(number);
   base::log(base::LogLevel::kError, "store_page_lost", {{"what", error.message}});
 }
 
@@ -542,6 +544,7 @@ Outcome State::load_page(uint32_t number, PageSlot& found) {
     lose_page(number, bad(expected, seen));
     return Outcome{};
   };
+  if (name.is_lost()) return lost("a page that was refilled", "one that is still lost");
   if (replay) replay->prefetch(number);
   // The name's checksum covers the whole slot, so the slot's own only explains a mismatch.
   if (base::crc32c(std::as_bytes(std::span(&found, 1))) != name.crc) {

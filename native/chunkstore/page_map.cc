@@ -66,6 +66,7 @@ void PageMap::start(uint32_t number, const PageId& id) {
   created.id = id;
   created.life = life;
   created.live = true;
+  ids_.toggle(number, id);
   created.use = &volumes_[{id.copyset, id.chunk.volume}];
   if (created.use->pages++ == 0) {
     created.use->copyset = &copysets_[id.copyset];
@@ -102,6 +103,7 @@ void PageMap::remove(uint32_t number) {
   while (*link != number + 1) link = &page(*link - 1).next_plus_1;
   *link = gone.next_plus_1;
   order_->erase(order_->find(number));
+  ids_.toggle(number, gone.id);
   --gone.use->copyset->pages;
   if (--gone.use->pages == 0) {
     if (--gone.use->copyset->volumes == 0) copysets_.erase(gone.id.copyset);

@@ -82,6 +82,7 @@ struct Page {  // valid when all bytes are zero: not live
   bool dirty : 1;
   bool whole : 1;     // the next checkpoint must write the page, and not a delta
   bool fetching : 1;  // its slot
+  bool lost : 1;      // its entries count for nothing (lost_pages.cc)
   uint16_t newer_count;
 
   uint16_t holes_of(uint32_t slot) const { return holes ? holes[slot] : 0; }
@@ -145,6 +146,7 @@ class PageMap {
   uint64_t next_empty(uint64_t from) const { return empties_.next(from); }  // or BitTree::kNone
   uint32_t numbers_end() const { return end_; }  // no live page has this number or a higher one
   uint64_t memory_bytes() const;
+  const IdParity& ids() const { return ids_; }  // of the live pages
 
  private:
   struct Less {
@@ -182,6 +184,7 @@ class PageMap {
   uint64_t blocks_ = 0;
   uint64_t entries_ = 0;  // capacity of all pages
   uint64_t pages_with_holes_ = 0;
+  IdParity ids_{};
 };
 
 }  // namespace curve::chunkstore

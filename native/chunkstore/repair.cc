@@ -30,7 +30,7 @@ void ChunkStore::repair(RepairOp* op) {
   const uint32_t number = s.map.find(page_id(op->copyset, op->chunk, op->block));
   Page* page = number == PageMap::kNone ? nullptr : &s.map.page(number);
   const uint32_t slot = op->block % kBlocksPerPage;
-  Entry* entry = page ? page->find(slot) : nullptr;
+  Entry* entry = page && !page->lost ? page->find(slot) : nullptr;
   const uint16_t asked = op->mask;
   op->mask = 0;
   if (!entry) return s.complete_later(op, 0);

@@ -4,8 +4,7 @@
 // Invariants (R25):
 //  - A fetched slot counts only if it matches the name that the page has both before and after the
 //    read. If the name has changed, the mismatch is no corruption.
-//  - No checksum is computed to replace one of a bad slot (R11). The store fails instead, and its
-//    next start finds the page lost.
+//  - No checksum is computed to replace one of a bad slot (R11). The page is lost instead.
 // Thread: the loop's.
 #include <cassert>
 #include <cerrno>
@@ -99,12 +98,15 @@ void State::on_slot_read(io::Op* file_op) {
 
 bool ChunkStore::has_lost_a_slot() const { return state_->has_lost_a_slot; }
 
+// A read error may be of the whole device, and may pass. The next start can tell that from a bad
+// slot, so no page is given up for it here.
 void State::lose_slot(uint32_t number, int32_t result) {
-  failed = has_lost_a_slot = true;
   base::log(base::LogLevel::kError, "store_page_unreadable",
             {{"path", path},
              {"offset", extents.page_offset(number, names[number].slot())},
              {"errno", int64_t{result < 0 ? -result : EILSEQ}}});
+  if (result >= 0) return mark_lost(number);
+  failed = has_lost_a_slot = true;
 }
 
 void State::end_fetch(SlotFetch& fetch, int32_t result) {
@@ -122,6 +124,10 @@ bool ChunkStore::read_checksums(ChecksumsOp* op) {
   op->result = 0;
   const Page* page = s.find_page(op->page);
   if (page == nullptr) return true;
+  if (page->lost) {
+    s.complete_later(op, -EAGAIN);
+    return false;
+  }
   uint16_t any_absent = 0;
   for (uint32_t slot = 0; slot < kBlocksPerPage; ++slot) {
     const Entry* entry = page->find(slot);

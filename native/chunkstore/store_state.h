@@ -136,7 +136,10 @@ struct ChunkStore::State {
   Checkpoint checkpoint;
   bool failed = false, has_lost_a_slot = false, read_only = false;
   std::string growth_obstacle;
-  uint32_t pages_lost = 0;
+  uint32_t pages_lost = 0;  // by open()
+  std::set<PageId> lost;
+  std::optional<IdParity> root_ids;  // these two only while the store is opened
+  std::vector<uint32_t> bad_numbers;
   uint64_t read_errors = 0, crc_errors = 0;
   uint32_t writes_running = 0;
   base::List<WriteOp> writes;          // in flight; looked through only after a CRC mismatch
@@ -181,6 +184,7 @@ struct ChunkStore::State {
   static void set_index(Page& page, Index index);
   void release_places(Page& page, uint32_t slot);
   Entry& remap(Page& page, uint32_t slot, uint32_t physical);
+  void empty_page(Page& page);
   void drop_page(uint32_t number);
   uint32_t drop_range(const PageId& from, const PageId& to, uint32_t pages_max);
   Outcome check_cells(std::vector<uint32_t>& counted) const;
@@ -209,6 +213,11 @@ struct ChunkStore::State {
   void lose_slot(uint32_t number, int32_t result);
   void end_fetch(SlotFetch& fetch, int32_t result);
   static void on_checksums_held(io::Op* hold);
+
+  // lost_pages.cc
+  void mark_lost(uint32_t number);
+  void identify_bad_pages();
+  bool skips_change(uint32_t number, Index index);
 
   // metadata_check.cc
   static void on_check_page(io::Op* file_op);

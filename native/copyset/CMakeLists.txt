@@ -5,7 +5,7 @@ curve_library(copyset
           repair/repair.cc repair/responder.cc repair/unreadable.cc
           space/fence_space.cc space/follower_space.cc space/full_stores.cc space/headroom.cc space/reservations.cc space/shortage.cc space/wait_queue.cc
           flush/backpressure.cc flush/block_writer.cc flush/checkpoint_records.cc flush/flusher.cc flush/log_window.cc flush/plan.cc flush/unmapper.cc
-          backfill/journal.cc backfill/plan.cc backfill/source.cc backfill/target.cc
+          backfill/journal.cc backfill/page_refills.cc backfill/plan.cc backfill/source.cc backfill/target.cc
           layers/description.cc layers/jobs.cc layers/mover.cc layers/usage.cc layers/write_holds.cc
           fitness/disk_gauge.cc fitness/fitness.cc
           frontend/fair_queues.cc frontend/frontend.cc frontend/load_waits.cc frontend/merges.cc frontend/reads.cc frontend/sessions.cc frontend/trace.cc frontend/writes.cc
@@ -15,7 +15,8 @@ curve_library(copyset
   DEPS replica chunkstore wal wire raft io base)
 
 curve_test(copyset_test
-  SOURCES backfill/budget_test.cc backfill/fill_test.cc backfill/journal_test.cc backfill/refill_test.cc
+  SOURCES backfill/budget_test.cc backfill/fill_test.cc backfill/journal_test.cc backfill/page_refills_test.cc
+          backfill/refill_test.cc
           control/membership_test.cc control/pruning_test.cc control/write_off_test.cc
           fitness/fitness_test.cc flush/background_test.cc frontend/fair_queues_test.cc
           frontend/io_meter_test.cc frontend/near_test.cc frontend/rounds_test.cc layers/layers_test.cc

@@ -131,6 +131,7 @@ class StoreServer {
     bool packed = false;
     bool dropped = false;  // its layer is gone, and the next flush cycle frees it
   };
+  bool has_lost_pages(CopysetId copyset) const;  // visit_sectors() leaves those out
   void visit_sectors(
       CopysetId copyset,
       const std::function<void(const ChunkKey&, uint32_t sector, SectorView)>& visit) const;

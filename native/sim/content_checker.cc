@@ -116,7 +116,8 @@ void ContentChecker::find_doubts() {
     const bool same = std::exchange(lives_[number], now) == now;
     for (size_t index = 0; index < stores_.copysets().size(); ++index) {
       replica::ReplicaGroup* group = stores_.replica(number, index);
-      if (group && (!same || group->raft().syncing() || group->raft().damaged()))
+      if (group && (!same || group->raft().syncing() || group->raft().damaged() ||
+                    stores_.lacks_pages(number, index)))
         in_doubt_.insert({index, number});
     }
   }
@@ -146,12 +147,13 @@ bool ContentChecker::compare_with_peer(size_t index, size_t number) {
   replica::ReplicaGroup* group = stores_.replica(number, index);
   if (!group) return false;
   const raft::Group& mine = group->raft();
-  if (mine.syncing() || mine.damaged()) return false;
+  if (mine.syncing() || mine.damaged() || stores_.lacks_pages(number, index)) return false;
   for (size_t other = 0; other < stores_.count(); ++other) {
     replica::ReplicaGroup* peer = stores_.replica(other, index);
     if (!peer || other == number) continue;
     const raft::Group& its = peer->raft();
-    if (its.syncing() || its.damaged() || its.applied() != mine.applied() ||
+    if (its.syncing() || its.damaged() || stores_.lacks_pages(other, index) ||
+        its.applied() != mine.applied() ||
         its.term_at(its.applied()) != mine.term_at(mine.applied()) ||
         !(has_applied_all(mine, number) || has_applied_all(its, other)))
       continue;

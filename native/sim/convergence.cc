@@ -169,9 +169,10 @@ bool Convergence::quiet(std::string* why) {
       }
       lowest = std::min(lowest, group->raft().applied());
       highest = std::max({highest, group->raft().applied(), group->raft().last_index()});
-      if (group->raft().damaged() || group->raft().syncing()) {
+      if (group->raft().damaged() || group->raft().syncing() ||
+          stores_.lacks_pages(number, index)) {
         *why = "store " + std::to_string(number) + " copyset " + std::to_string(index) +
-               " is damaged or being filled";
+               " is damaged, lacks pages or is being filled";
         return false;
       }
     }
@@ -194,7 +195,7 @@ bool Convergence::has_layers_to_merge() {
   return false;
 }
 
-// Even now a store may find a bad slot of its map, and open again (R25).
+// Even now a store may open again, if a slow read of its map fails (R25).
 uint64_t Convergence::starts() {
   uint64_t count = 0;
   for (size_t number = 0; number < stores_.count(); ++number) count += stores_.node(number).boots;

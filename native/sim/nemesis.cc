@@ -348,6 +348,11 @@ bool Nemesis::act(Fault fault) {
     case Fault::kLostWrite:
       lost_writes();
       break;
+    case Fault::kBadPages:
+      if (!targets_.spoil_pages || !targets_.spoil_pages(random_)) return false;
+      ++verdict_.counts["bad_pages"];
+      if (random_.chance(0.3)) act(Fault::kCrashAll);
+      break;
     case Fault::kRevert:
       return attack_by_revert();
     case Fault::kAttack:

@@ -5,7 +5,7 @@
 //
 // Invariants (docs/development.md, "Fault model"): clock rates stay within
 // WorldOptions::drift_ppm_max of real time while they run; data at rest is damaged on one store of
-// a run only. Thread: the world's.
+// a run only, except for pages of the map. Thread: the world's.
 #pragma once
 
 #include <cstdint>
@@ -37,7 +37,8 @@ struct NemesisTargets {
   // Damages something at rest on the node, chosen by the random stream; or what it cannot start
   // without.
   std::function<void(Node&node, Random&random)> rot, wreck;
-  std::function<void(Node&)> take_image;  // reverter.h
+  std::function<bool(Random& random)> spoil_pages;  // bad_pages.h
+  std::function<void(Node&)> take_image;            // reverter.h
   std::function<bool(Node&)> revert;
   std::string log_path;  // the WAL on a node's disk
   // The store runs, and none of its replicas is damaged.

@@ -6,9 +6,9 @@ namespace curve::sim {
 namespace {
 
 constexpr std::array<std::string_view, kFaults> kNames = {
-    "crash",    "crash-all", "pause",      "isolate",   "one-way",    "partial",
-    "split",    "reset",     "stall",      "slow-disk", "slow-disks", "drift",
-    "io-error", "bit-rot",   "lost-write", "attack",    "revert",     "bad-link"};
+    "crash",      "crash-all", "pause",     "isolate",    "one-way",  "partial",  "split",
+    "reset",      "stall",     "slow-disk", "slow-disks", "drift",    "io-error", "bit-rot",
+    "lost-write", "attack",    "revert",    "bad-link",   "bad-pages"};
 
 //                                                 crash all pause iso one part split reset stall
 //                                                 slow slows drift io rot lost
@@ -347,6 +347,29 @@ void limping(Plan& plan, Random& random) {
   plan.safety_ns = 10 * kSecond;
 }
 
+// Every store loses pages of its map (R25). No disk loses anything else in these runs.
+void pages(Plan& plan, Random& random) {
+  plan.faults.weight = kSync;
+  plan.faults.weight[static_cast<size_t>(Fault::kIoError)] = 0;
+  plan.faults.weight[static_cast<size_t>(Fault::kBadPages)] = 30;
+  plan.faults.interval_ns = random.between(200, 700) * kMillisecond;
+  plan.faults.down_ns_max = kSecond;
+  plan.copysets = size_t{1} << random.below(3);
+  plan.members.death_chance = 0;
+  plan.server.checkpoint_interval_ns = random.between(50, 800) * kMillisecond;
+  if (random.chance(0.4)) plan.trim_interval_ns = random.between(20, 200) * kMillisecond;
+  if (random.chance(0.5)) {
+    plan.server.scrub_bytes_per_second = random.between(4, 64) << 20;
+    plan.server.scrub_interval_ns = random.between(200, 2000) * kMillisecond;
+  }
+  if (random.chance(0.5)) {  // little is overwritten, so what a refill misses stays missing
+    plan.load.hot_units = static_cast<uint32_t>(64 << random.below(3));
+    plan.load.windows_max = 12;
+    plan.load.stay_ns = random.between(50, 400) * kMillisecond;
+  }
+  plan.load.think_ns_max = random.between(2, 10) * kMillisecond;
+}
+
 struct Theme {
   std::string_view name;
   uint32_t weight, weight_small;  // in the whole and in the small simulation
@@ -357,7 +380,7 @@ constexpr Theme kThemes[] = {
     {"fencing", 10, 0, fencing}, {"retries", 16, 0, retries}, {"log", 8, 8, log},
     {"space", 10, 0, space},     {"disk", 14, 26, disk},      {"members", 10, 0, members},
     {"fills", 20, 0, fills},     {"clocks", 12, 0, clocks},   {"reverts", 12, 0, reverts},
-    {"limping", 10, 0, limping}, {"scatter", 8, 0, scatter}};
+    {"limping", 10, 0, limping}, {"scatter", 8, 0, scatter},  {"pages", 12, 0, pages}};
 
 const Theme& theme_of(Random& random, bool whole, std::string_view wanted) {
   uint32_t total = 0;
@@ -390,7 +413,8 @@ void choose_replicas(Plan& plan, Random& random) {
   if (plan.replicas == 2 && loses_pages) plan.members.chance = 0;
   if (plan.replicas == 1) {
     plan.members.loses_majority = plan.members.loses_history = false;
-    for (Fault damage : {Fault::kIoError, Fault::kBitRot, Fault::kLostWrite, Fault::kRevert})
+    for (Fault damage :
+         {Fault::kIoError, Fault::kBitRot, Fault::kLostWrite, Fault::kRevert, Fault::kBadPages})
       plan.faults.weight[static_cast<size_t>(damage)] = 0;
     plan.faults.weight[static_cast<size_t>(Fault::kCrash)] += 4;  // some fault that finds a victim
   }

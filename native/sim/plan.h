@@ -38,8 +38,9 @@ enum class Fault : uint8_t {
   kAttack,     // several faults in one order, against a promise of leases or votes (attacks.cc)
   kRevert,     // the disk of the unlucky store goes back to a snapshot (reverter.h)
   kBadLink,    // of one node: it drops large frames, loses packets or is slow
+  kBadPages,   // of the maps of all stores, but no page on two of them (bad_pages.h)
 };
-inline constexpr size_t kFaults = 18;
+inline constexpr size_t kFaults = 19;
 std::string_view fault_name(Fault fault);
 std::optional<Fault> find_fault(std::string_view name);
 

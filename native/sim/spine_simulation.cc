@@ -1,6 +1,7 @@
 // run_spine(): chunkservers, volume clients, director and nemesis; see simulation.h.
 #include <memory>
 
+#include "native/sim/bad_pages.h"
 #include "native/sim/content_checker.h"
 #include "native/sim/convergence.h"
 #include "native/sim/director.h"
@@ -76,6 +77,7 @@ RunResult run_spine(const RunOptions& options) {
   targets.log_path = "/store/wal";
   targets.rot = [&stores](Node& node, Random& stream) { stores.rot(node, stream); };
   targets.wreck = [&stores](Node& node, Random& stream) { stores.wreck(node, stream); };
+  targets.spoil_pages = [&stores](Random& stream) { return spoil_pages(stores, stream); };
   targets.whole = [&stores](Node& node) { return stores.whole(node); };
   targets.filled = [&stores](uint64_t pick) { return stores.filled(pick); };
   targets.filling = [&stores] { return stores.filling(); };

@@ -132,9 +132,7 @@ std::unique_ptr<Process> StoreNodes::boot(size_t number, io::Loop& loop) {
   at.disk->set_log(paths.wal, wal_settled_bytes(plan_), geometry(number).blocks_offset);
   checker_.restarted(at.id);
   store->server_->on_failure([this, &at](Code code, const std::string& why) {
-    // R25: a store opens again if it finds a bad slot whose checksums it has not kept.
-    const bool lacks_a_slot = why.find("a page of its map") != why.npos && at.disk->ever_harmed();
-    if (at.disk->gave_errors() || lacks_a_slot) return ended_(at);
+    if (at.disk->gave_errors()) return ended_(at);
     verdict_.fail("out of service", at.name + ": " + std::string(code_name(code)) + " " + why);
   });
   store->server_->on_misses([this, number](const std::vector<copyset::Miss>& misses) {

@@ -84,10 +84,17 @@ class StoreNodes {
   }
   // Stores of both formats serve side by side, as after an upgrade.
   static bool has_fixed_map(size_t number) { return number % 3 == 2; }
+  chunkstore::Geometry geometry(size_t number) const {
+    return *chunkstore::plan_geometry(data_bytes(number), 0,
+                                      has_fixed_map(number) ? 0 : chunkstore::kFeaturesKnown);
+  }
   size_t count() const { return nodes_.size(); }
   Node& node(size_t number) { return world_.node(nodes_[number]); }
   StoreNode* running(size_t number);                            // null when down or paused
   replica::ReplicaGroup* replica(size_t number, size_t index);  // null: it does not run one
+  bool lacks_pages(size_t number, size_t index) {               // precondition: the store runs
+    return running(number)->server().has_lost_pages(copyset_id(index));
+  }
   CopysetId copyset_id(size_t index) const;
   const std::vector<std::vector<size_t>>& copysets() const { return copysets_; }
   // Who holds a copyset now; genesis names those of the constructor for ever.
@@ -118,10 +125,6 @@ class StoreNodes {
   uint64_t data_bytes(size_t number) const {
     return plan_.data_bytes + number * plan_.data_bytes_step +
            (number == 0 ? plan_.data_bytes_more : 0);
-  }
-  chunkstore::Geometry geometry(size_t number) const {
-    return *chunkstore::plan_geometry(data_bytes(number), 0,
-                                      has_fixed_map(number) ? 0 : chunkstore::kFeaturesKnown);
   }
 
   World& world_;

@@ -17,6 +17,7 @@
 
 #include <cstdint>
 
+#include "native/base/buffer.h"
 #include "native/base/types.h"
 
 namespace curve::copyset {
@@ -34,7 +35,9 @@ struct SyncRequestBody {
   uint8_t kind = 0;
   uint8_t ranges = 1;   // kBegin: the target understands ranges of deleted volumes (fences.h)
   uint8_t sectors = 0;  // a SyncSectors; kBegin: the highest that the target will ask for
-  uint8_t reserved = 0;
+  // kBlock: for a lost page (page_refills.h), and not for a backfill. Any replica answers that is
+  // in the term `commit` and has applied `applied`.
+  uint8_t for_lost_page = 0;
   uint32_t cursor = 0;  // kPages: number of pages already listed; kBegin: bytes that came already
   CopysetId copyset = 0;
   VolumeId volume = 0;  // kBlock
@@ -59,6 +62,7 @@ struct SyncReplyBody {
   static constexpr uint8_t kPackedPayload = 1;
   static constexpr uint8_t kPackedBlock = 2;    // the source keeps the block in cells
   static constexpr uint8_t kClientsSlowed = 4;  // those of the source; see budget.h
+  static constexpr uint8_t kForLostPage = 8;    // also in a refusal; releases before 0.6.0 lack it
 
   uint8_t kind = 0;
   uint8_t flags = 0;
@@ -73,6 +77,9 @@ struct SyncReplyBody {
   uint16_t written = 0;
 };
 static_assert(sizeof(SyncReplyBody) == 48);
+// The sectors of a packed payload, each at its place in the block.
+base::Buffer unpack(base::BufferPool& pool, base::Buffer packed, uint16_t mask);
+
 struct SyncPage {
   VolumeId volume = 0;
   uint32_t chunk = 0;

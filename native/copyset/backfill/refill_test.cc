@@ -207,7 +207,7 @@ TEST_F(NoRefill, KeepsAllChecksumsInMemory) {
   }
 }
 
-// R5, R10: a page of the map that is lost takes out the replica that it belongs to, and no other.
+// R5, R10: a lost page of unknown id takes out the replica that it belongs to, and no other.
 struct LostPages : Refill {
   void write_to_all() {
     form();
@@ -218,6 +218,7 @@ struct LostPages : Refill {
     checkpoint_all();
     close_client();
     stop_servers();
+    for (int i = 0; i < count; ++i) erase_page_ids(i);
   }
   void read_all_but(uint32_t lost) {
     open_client(5, 1);
@@ -277,6 +278,7 @@ TEST_F(RefillWithFullLog, DoesNotStopThoseWhoWriteToWhatIsWhole) {
   for (uint32_t copyset = 1; copyset < kCopysets; ++copyset)
     write(copyset, 100 * (60 << 10), 60 << 10);
   stop_server(0);
+  erase_page_ids(0);
   ASSERT_GT(lose_pages(0), 0);
   open_server(0);
   servers[0]->set_limits({64 << 10, 0});

@@ -18,6 +18,14 @@ namespace {
 constexpr uint32_t kPagesPerReply = 1024;
 constexpr uint64_t kGoesOnNs = 10'000'000'000;
 
+// A backfill leaves blocks of different indexes, and a corrupt log may leave blocks of none (R10).
+bool is_at_its_index(const Copyset& copyset) {
+  if (!copyset.group) return false;
+  const raft::Group& raft = copyset.raft();
+  return !raft.syncing() && !raft.damaged() && !raft.silent() &&
+         copyset.applied >= copyset.backfilled_through;
+}
+
 // Moves the sectors of `mask` to the start of the read's buffer, and returns their number.
 uint32_t pack(SectorRead& read, uint16_t mask) {
   uint32_t packed = 0;
@@ -49,9 +57,10 @@ BackfillSource::~BackfillSource() {
 }
 
 void BackfillSource::refuse(wire::Connection* connection, SyncKind kind, CopysetId copyset,
-                            Code code, uint64_t tag) {
+                            Code code, uint64_t tag, uint8_t flags) {
   if (!connection) return;
   SyncReplyBody reply;
+  reply.flags = flags;
   reply.kind = static_cast<uint8_t>(kind);
   reply.code = static_cast<uint16_t>(code);
   reply.copyset = copyset;
@@ -72,6 +81,11 @@ void BackfillSource::on_request(const StoreId& peer, wire::Connection* connectio
       body.block >= kBlocksPerChunk || body.sectors > static_cast<uint8_t>(SyncSectors::kChanged))
     return store_.replica.malformed(connection, "sync request");
   Copyset* copyset = copysets_.find_replica(body.copyset);
+  if (kind == SyncKind::kBlock && body.for_lost_page) {
+    const Code code = copyset ? may_refill(*copyset, body) : Code::kNoCopyset;
+    if (code == Code::kOk) return block(peer, *copyset, body, frame.tag);
+    return refuse(connection, kind, body.copyset, code, frame.tag, SyncReplyBody::kForLostPage);
+  }
   if (!copyset) return refuse(connection, kind, body.copyset, Code::kNoCopyset, frame.tag);
   const auto pass = passes_.find({body.copyset, peer});
   const bool listed = has_list(body.copyset, peer);
@@ -97,8 +111,22 @@ void BackfillSource::on_request(const StoreId& peer, wire::Connection* connectio
         return refuse(connection, kind, body.copyset, Code::kBusy, frame.tag);
       return pages(peer, connection, *copyset, body, frame.tag);
     case SyncKind::kBlock:
+      if (store_.chunks.is_lost({body.copyset, {body.volume, body.chunk}, page_of(body.block)}))
+        return refuse(connection, kind, body.copyset, Code::kBusy, frame.tag);
       return block(peer, *copyset, body, frame.tag);
   }
+}
+
+// kCorrupt: this replica has nothing of the page either. kBusy: it may have something later (R25).
+Code BackfillSource::may_refill(const Copyset& copyset, const SyncRequestBody& body) const {
+  const chunkstore::PageId page{copyset.id, {body.volume, body.chunk}, page_of(body.block)};
+  if (store_.chunks.is_lost(page) || (copyset.raft().syncing() && !store_.chunks.has_page(page)))
+    return Code::kCorrupt;
+  const bool is_behind = copyset.applied < body.applied && !CURVE_MUTANT("r25_refill_from_laggard");
+  return store_.service.serving() && is_at_its_index(copyset) && !is_behind &&
+                 copyset.raft().term() == body.commit && !copyset.is_dropped(body.volume)
+             ? Code::kOk
+             : Code::kBusy;
 }
 
 void BackfillSource::list_some() {
@@ -337,7 +365,9 @@ void BackfillSource::block(const StoreId& peer, Copyset& copyset, const SyncRequ
   budget_.note_served();
   BlockRead& block = reads_.emplace_back();
   block.packed = body.sectors != static_cast<uint8_t>(SyncSectors::kPadded);
-  if (const auto pass = passes_.find({copyset.id, peer}); pass != passes_.end()) {
+  block.for_lost_page = body.for_lost_page;
+  if (const auto pass = passes_.find({copyset.id, peer});
+      pass != passes_.end() && !block.for_lost_page) {
     pass->second.asked(store_.now_ns());
     const uint16_t changed = pass->second.changed.of_block({body.volume, body.chunk}, body.block);
     if (body.sectors == static_cast<uint8_t>(SyncSectors::kChanged) && changed != 0)
@@ -392,6 +422,7 @@ uint8_t BackfillSource::flags_of(const BlockRead& block) const {
   const bool packed = is_packed(store_, *block.read.copyset, block.read.chunk, block.block) &&
                       !CURVE_MUTANT("r8_backfill_does_not_pack");
   return SyncReplyBody::kPackedPayload | (packed ? SyncReplyBody::kPackedBlock : 0) |
+         (block.for_lost_page ? SyncReplyBody::kForLostPage : 0) |
          (budget_.clients_are_slowed() ? SyncReplyBody::kClientsSlowed : 0);
 }
 
@@ -401,7 +432,9 @@ void BackfillSource::send_block(BlockRead& block) {
   if (connection && !store_.service.stopping()) {
     SyncReplyBody reply;
     reply.kind = static_cast<uint8_t>(SyncKind::kBlock);
-    if (!has_list(read.copyset->id, block.peer) && !CURVE_MUTANT("r10_blocks_without_a_list")) {
+    if (block.for_lost_page && !is_at_its_index(*read.copyset)) read.code = Code::kNoCopyset;
+    if (!block.for_lost_page && !has_list(read.copyset->id, block.peer) &&
+        !CURVE_MUTANT("r10_blocks_without_a_list")) {
       // This may not be the replica that made the list, and it may hold less (R10).
       read.code = Code::kBusy;
     } else if (read.code == Code::kBusy && !CURVE_MUTANT("liveness_bad_sector_stops_filling")) {

@@ -3,7 +3,7 @@
 // also throttles clients that change blocks faster than the target can fetch them.
 //
 // It needs no lease, because the followers that it backfills may be the ones that a new leader
-// needs to get a lease.
+// needs to get a lease. Any replica supplies the blocks of a page that a peer has lost.
 #pragma once
 
 #include <algorithm>
@@ -47,7 +47,7 @@ class BackfillSource {
     uint64_t tag = 0;
     uint16_t block = 0, written = 0, holes = 0;
     uint16_t sectors = UINT16_MAX;  // of which the reply speaks
-    bool packed = false;
+    bool packed = false, for_lost_page = false;
     SectorRead read;
   };
   uint8_t flags_of(const BlockRead& block) const;
@@ -57,7 +57,8 @@ class BackfillSource {
   uint32_t added_to_next_pass(const Copyset& copyset, const RangeCommand& range,
                               uint32_t block) const;
   void refuse(wire::Connection* connection, SyncKind kind, CopysetId copyset, Code code,
-              uint64_t tag);
+              uint64_t tag, uint8_t flags = 0);
+  Code may_refill(const Copyset& copyset, const SyncRequestBody& body) const;
   struct Pass {
     Index start = 0;  // S of the last kBegin; 0: none
     Index since = 0;  // the target's index in that kBegin

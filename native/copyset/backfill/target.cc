@@ -38,7 +38,8 @@ uint64_t cost_of(const BackfillPlan::Want& want) {
   return want.only_changed ? kSectorsCost : kBlockBytes;
 }
 
-// A packed payload, with each sector at its place in the block.
+}  // namespace
+
 base::Buffer unpack(base::BufferPool& pool, base::Buffer packed, uint16_t mask) {
   if (mask == 0 || mask == UINT16_MAX) return packed;
   base::Buffer block = pool.take(kBlockBytes);
@@ -50,8 +51,6 @@ base::Buffer unpack(base::BufferPool& pool, base::Buffer packed, uint16_t mask) 
   });
   return block;
 }
-
-}  // namespace
 
 struct BackfillTargets::Write {
   BackfillTargets* owner = nullptr;
@@ -157,6 +156,7 @@ void BackfillTarget::start() {
   if (!CURVE_MUTANT("r10_filled_source_knows_changes")) uses_.source.forget_targets(copyset_.id);
   after_checkpoint([this] {
     uses_.direct_writes.let_go_of(copyset_.id);  // R4: blocks are changed in place from here on
+    store_.chunks.drop_lost_pages(copyset_.id);  // an absent page is fetched whole
     state_.phase = Phase::kBeginning;
     uses_.space.reservations.release_unused(copyset_);
     restart(leader_);

@@ -48,6 +48,8 @@ class Flusher {
   void hurry();
   // `done` runs at the end of a cycle that begins now or later.
   void flush_now(std::function<void(Code)> done);
+  // `done` runs at the end of the running cycle. Precondition: !idle().
+  void after_cycle(std::function<void(Code)> done) { waiting_.push_back(std::move(done)); }
 
   // A store uses a new format only once a checkpoint names its feature, because older programs
   // refuse such a checkpoint. `done` runs when that is so.

@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "native/base/bytes.h"
+#include "native/copyset/sectors/view.h"
 
 namespace curve::copyset {
 
@@ -212,7 +213,11 @@ bool Frontend::gives_grant(const Request& request) {
 void Frontend::dispatch(Request* request) {
   const uint64_t now = store_.now_ns();
   budget_.note_foreground(now);
-  if (request->is_near_read()) return reads_.start_near(request);
+  // The client retries until the page is refilled. A write would not outlast the next flush (R25).
+  const bool waits_for_page = reaches_lost_page(store_, *request->copyset, request->chunk(),
+                                                request->first_sector(), request->sector_count());
+  if (request->is_near_read())
+    return waits_for_page ? answer(request, Code::kBusy) : reads_.start_near(request);
   const Code leader = request->check_leader(store_.service);
   if (leader != Code::kOk || request->type == wire::FrameType::kProbe)
     return answer(request, leader);
@@ -227,6 +232,7 @@ void Frontend::dispatch(Request* request) {
     return is_current && request->copyset->raft().lease_valid(now) ? answer(request, fenced)
                                                                    : reads_.park(request);
   }
+  if (waits_for_page) return answer(request, Code::kBusy);
   if (request->type == wire::FrameType::kRead || request->asks_for_bits())
     return reads_.start(request);
   // A write or a discard must name the term that it is meant for (R13).

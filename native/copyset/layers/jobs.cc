@@ -30,6 +30,11 @@ bool reads_a_loading_base(const Copyset& copyset, VolumeId volume) {
   return layer && layer->root().is_loading() && !CURVE_MUTANT("r17_flatten_during_the_load");
 }
 
+// A lost page seems to cover all its sectors, and a job would move or forget the wrong ones (R25).
+bool awaits_pages(const Store& store, const Copyset& copyset) {
+  return store.chunks.has_lost_pages(copyset.id) && !CURVE_MUTANT("r25_merge_beside_a_lost_page");
+}
+
 // The element after `last`, or else the first. Precondition: there is one.
 template <class Ordered>
 auto next_in_turn(const Ordered& all, uint64_t last) {
@@ -133,7 +138,8 @@ void LayerJobs::start_jobs() {
     queued_.pop_front();
     State& state = states_[copyset];
     if (copyset.is_led_here() &&
-        (store_.now_ns() < state.rests_until_ns || holds_.table_is_changing(copyset))) {
+        (store_.now_ns() < state.rests_until_ns || holds_.table_is_changing(copyset) ||
+         awaits_pages(store_, copyset))) {
       queued_.push_back(&copyset);
       continue;
     }
@@ -193,7 +199,7 @@ bool LayerJobs::is_wanted(const Job& job) const {
 void LayerJobs::advance(Job& job) {
   Copyset& copyset = *job.copyset;
   Pass& pass = job.pass;
-  if (!is_wanted(job)) return end(job);
+  if (!is_wanted(job) || awaits_pages(store_, copyset)) return end(job);
   if (copyset.applied < pass.after) return;
   if (!std::exchange(pass.begun, true)) {
     const LayerTask& task = job.task;

@@ -91,6 +91,7 @@ TEST_F(Packed, ABackfillPacksWhatItsSourceHasPacked) {  // R8
   write_in_each_block(3);
   settle();
   stop_server(2);
+  erase_page_ids(2);
   ASSERT_GT(lose_pages(2), 0);
   open_server(2);
   introduce(2);

@@ -251,6 +251,11 @@ bool Repair::take_steps(Job& job) {
     job.deadlines.clear();
     return job.examining != 0 || job.writing != 0;
   }
+  // Nothing can be verified until the page is refilled (R25). deliver() asks again for the wants.
+  if (store_.chunks.is_lost(job.hold.page)) {
+    job.unknown = job.bad = job.to_write = 0;
+    return job.examining || job.writing || !job.waiting.empty();
+  }
   Copyset& copyset = *copysets_.find(job.copyset);
   deliver(job, copyset);
   if ((job.unknown & ~job.in_flight()) && !job.examining && examine(job, copyset))
@@ -353,7 +358,7 @@ void Repair::examined(Job& job) {
 void Repair::found_corruption(Job& job, Copyset& copyset, uint32_t s) {
   const uint32_t sector = job.block * kSectorsPerBlock + s;
   const SectorState now = sector_state(store_, copyset, job.chunk, sector);
-  if (!now.written) {  // zeroed meanwhile
+  if (!now.written || !now.crc) {  // zeroed meanwhile, or its page is lost
     job.unknown |= bit(s);
     return;
   }

@@ -238,8 +238,8 @@ void Scrubber::page_done(int32_t result) {
   reading_ = false;
   if (stopped_) return;
   if (result == -EILSEQ) {
-    ++status_.damaged_pages;
-    flusher_.mark_dirty();  // the next checkpoint writes it again
+    status_.damaged_pages += !store_.chunks.is_lost(at_);  // see count_lost_page()
+    flusher_.mark_dirty();                                 // the next checkpoint writes it again
     base::log(base::LogLevel::kError, "page_damaged",
               {{"store", store_.id.text()},
                {"copyset", at_.copyset},

@@ -22,6 +22,7 @@ class Scrubber {
   bool idle() const { return !reading_ && comparisons_.idle(); }
   void begin(uint64_t bytes_per_second);
   ScrubStatus status() const;
+  void count_lost_page() { ++status_.damaged_pages; }  // however it was found
   // Its part of the store's record in a checkpoint.
   void encode(base::Writer& writer) const;
   void decode(base::Reader& reader);

@@ -49,6 +49,17 @@ bool chain_has_data(const Store& store, const Copyset& copyset, const Layer* top
   return false;
 }
 
+bool reaches_lost_page(const Store& store, const Copyset& copyset, const ChunkKey& name,
+                       uint32_t first_sector, uint32_t sectors) {
+  if (store.chunks.lost_pages().empty() || sectors == 0) return false;
+  const uint8_t last = page_of((first_sector + sectors - 1) / kSectorsPerBlock);
+  for (const LayerId layer : chain_of(copyset, name.volume)) {
+    for (uint8_t page = page_of(first_sector / kSectorsPerBlock); page <= last; ++page)
+      if (store.chunks.is_lost({copyset.id, {layer, name.chunk}, page})) return true;
+  }
+  return false;
+}
+
 std::vector<LayerId> chain_of(const Copyset& copyset, VolumeId name) {
   std::vector<LayerId> chain;
   for (const Layer* layer = copyset.layers.named(name); layer; layer = layer->parent)

@@ -29,6 +29,10 @@ BlockView view_of(const Store& store, const Copyset& copyset, const ChunkKey& na
 bool chain_has_data(const Store& store, const Copyset& copyset, const Layer* top,
                     const RangeCommand& range);
 
+// Whether a layer that `name.volume` reads has lost a page with some of these sectors (R25).
+bool reaches_lost_page(const Store& store, const Copyset& copyset, const ChunkKey& name,
+                       uint32_t first_sector, uint32_t sectors);
+
 // The layers that a volume or a snapshot reads, from its own down to the root.
 std::vector<LayerId> chain_of(const Copyset& copyset, VolumeId name);
 

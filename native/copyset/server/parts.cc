@@ -58,6 +58,8 @@ StoreServer::Parts::Parts(io::Loop& loop, base::BufferPool& pool,
       backfill_source(store, copysets, reader, repair, backfill_budget),
       backfill_targets(store, copysets,
                        {direct_writes, repair, space, flusher, backfill_source, backfill_budget}),
+      page_refills(store, copysets, repair, space, flusher, backfill_targets,
+                   [this] { scrubber.count_lost_page(); }),
       admission(store, space.reservations, space.shortage, flusher, backfill_source),
       holds(store, space.queue),
       layer_jobs(store, reader, repair, space.queue, admission, holds),
@@ -107,6 +109,7 @@ void StoreServer::Parts::turn() {
     flusher.hurry();
   }
   if (repair.unreadable().take_checkpoint_wish()) flusher.mark_dirty();
+  page_refills.poll();
   watchdog.poll();
   fitness.poll();
   turn_meter.turn_ended(store.loop);
@@ -117,8 +120,7 @@ void StoreServer::Parts::turn() {
 }
 
 void StoreServer::Parts::out_of_service(Code code, const char* why) {
-  if (chunks->has_lost_a_slot())
-    why = "a page of its map is corrupt or unreadable; check the device";
+  if (chunks->has_lost_a_slot()) why = "it cannot read a page of its map; check the device";
   failure = std::string("the store is out of service: ") + why;
   base::log(base::LogLevel::kError, "store_failed",
             {{"store", identity.id.text()}, {"reason", failure}});
@@ -168,7 +170,7 @@ void StoreServer::Parts::check_stopped() {
   if (!stopped_) return;
   if (!reader.idle() || !flusher.idle() || !repair.idle() || wal->busy() || !scrubber.idle() ||
       !listener.idle() || !fitness.idle() || !replica.idle() || chunks->discard_running() ||
-      chunks->annex_running())
+      chunks->annex_running() || !page_refills.idle())
     return store.loop.arm(&stop_timer_, store.now_ns() + kStopPollNs);
   store.loop.disarm(&stop_timer_);
   store.loop.remove_turn_hook(&hook_);
@@ -297,6 +299,7 @@ void StoreServer::Parts::peer_frame(const StoreId& peer, wire::Connection* conne
     case wire::FrameType::kSyncRequest:
       return backfill_source.on_request(peer, connection, frame);
     case wire::FrameType::kSyncReply:
+      if (page_refills.takes_reply(connection, frame)) return;
       return backfill_targets.on_reply(peer, connection, frame);
     case wire::FrameType::kRepairRequest:
       return repair_responder.on_request(peer, connection, frame);

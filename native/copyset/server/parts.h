@@ -3,7 +3,7 @@
 // include it. The members are in dependency order: a part uses only those above it.
 #pragma once
 
-#include "native/copyset/backfill/target.h"
+#include "native/copyset/backfill/page_refills.h"
 #include "native/copyset/control/fencing.h"
 #include "native/copyset/control/layer_orders.h"
 #include "native/copyset/control/membership.h"
@@ -49,6 +49,7 @@ struct StoreServer::Parts final : replica::StateMachine {
   BackfillBudget backfill_budget;
   BackfillSource backfill_source;
   BackfillTargets backfill_targets;
+  PageRefills page_refills;
   Admission admission;
   WriteHolds holds;
   LayerJobs layer_jobs;

@@ -11,8 +11,9 @@ namespace curve::copyset {
 
 namespace {
 
-// The replica's log and votes are whole, so it may vote. It does not stand for election,
-// acknowledge or serve until a backfill has fetched what the lost pages mapped (R10).
+// Which pages are lost is unknown. The replica's log and votes are whole, so it may vote. It does
+// not stand for election, acknowledge or serve until a backfill has fetched what the lost pages
+// mapped (R10).
 void mark_pages_lost(Checkpoint::Record& record, const wire::Identity& identity) {
   record.group.syncing = true;
   const bool alone =

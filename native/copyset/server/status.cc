@@ -181,6 +181,8 @@ Outcome StoreServer::check_reservations() const {
   return {};
 }
 
+bool StoreServer::has_lost_pages(CopysetId id) const { return parts_->chunks->has_lost_pages(id); }
+
 uint64_t StoreServer::syncs_started() const { return parts_->counters.syncs_started; }
 
 void StoreServer::visit_sectors(

@@ -417,6 +417,21 @@ bool Reservations::has_page(const Copyset& copyset, const ChunkKey& chunk, uint8
   return held_[copyset].in(chunk).pages[page] || store_.chunks.has_page({copyset.id, chunk, page});
 }
 
+bool Reservations::reserve_lost_page(const Copyset& copyset, const chunkstore::PageId& page) {
+  bool enough = reserve_log(copyset, copyset.applied);
+  for (uint32_t block = 0; block < kBlocksPerChunk; ++block) {
+    const RangeCommand write{
+        .chunk = page.chunk.chunk,
+        .volume = page.chunk.volume,
+        .first_sector = block * kSectorsPerBlock,
+        .sectors = kSectorsPerBlock,
+        .layer = copyset.overlay.is_layered(page.chunk, block) ? page.chunk.volume : 0};
+    if (page_of(block) == page.page && copyset.overlay.active_has_data(page.chunk, block))
+      enough &= reserve_range(copyset, write, {}) == SpaceVerdict::kOk;
+  }
+  return enough;
+}
+
 bool Reservations::needs_page(const Copyset& copyset, const ChunkKey& chunk, uint32_t page) const {
   const InChunk& reserved = held_[copyset].in(chunk);
   return reserved.hole_pages[page] || pages_of(reserved.blocks)[page];

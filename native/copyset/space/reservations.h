@@ -54,6 +54,9 @@ class Reservations {
   void reserve_recovered(const Copyset& copyset);
   // After that was done for all copysets, because writes can do without cells.
   void reserve_recovered_cells() { (void)store_.chunks.reserve_cells(packable_, true); }
+  // Before a lost page comes back, perhaps with other blocks than the writes to it relied on.
+  // Precondition: nothing is frozen in the overlay. False: there is no space now.
+  bool reserve_lost_page(const Copyset& copyset, const chunkstore::PageId& page);
 
   void discard_applied(const Copyset& copyset, const RangeCommand& range);
   void batch_applied(const Copyset& copyset);

@@ -122,6 +122,11 @@ struct SimulatedSpine : Spine {
     }
     return lost;
   }
+  // The stopped store's lost pages will need a backfill.
+  void erase_page_ids(int i) {
+    sim::VirtualFile* found = disk_of(i).find(directory / std::to_string(i) / "data");
+    for (uint64_t page = 0; page < found->page_count(); ++page) erase_ids_in(found->page(page));
+  }
 
   std::unique_ptr<sim::World> world;
   std::unique_ptr<io::Loop> loops[kServersMax];

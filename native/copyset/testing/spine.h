@@ -20,7 +20,7 @@
 #include <tuple>
 #include <vector>
 
-#include "native/chunkstore/chunkstore.h"
+#include "native/chunkstore/layout.h"
 #include "native/client/volume_client.h"
 #include "native/copyset/store_server.h"
 
@@ -154,6 +154,7 @@ struct Spine : testing::Test {
       if (!server) continue;
       for (const CopysetStatus& status : server->status(true).copysets) {
         if (status.syncing || status.applied != status.last) return false;
+        if (server->has_lost_pages(status.copyset)) return false;
         auto [it, fresh] = applied.emplace(status.copyset, status.applied);
         if (!fresh && it->second != status.applied) return false;
       }
@@ -217,18 +218,28 @@ struct Spine : testing::Test {
     EXPECT_EQ(op.result, 0);
   }
 
-  // Every page of the map that the store has on its disk.
+  // If the sector is a root's header, it becomes one of release 0.5.0, which names no lost page.
+  static void erase_ids_in(std::byte* sector) {
+    auto* root = reinterpret_cast<chunkstore::RootHeader*>(sector);
+    if (!root || root->magic != chunkstore::kRootMagic) return;
+    root->has_ids = 0;
+    root->ids = {};
+    root->crc = chunkstore::seal_of(*root);
+  }
+
+  // Every page of the map that the store has on its disk, and their ids.
   void damage_pages(int i) {
     const int fd = ::open((directory / std::to_string(i) / "data").c_str(), O_RDWR | O_CLOEXEC);
     std::vector<std::byte> head(8u << 20);
     ASSERT_EQ(::pread(fd, head.data(), head.size(), 0), static_cast<ssize_t>(head.size()));
     int flipped = 0;
     for (size_t at = 0; at < head.size(); at += 4096) {
+      erase_ids_in(head.data() + at);
       if (std::memcmp(head.data() + at, "CPG1", 4) != 0) continue;
       head[at + 900] ^= std::byte{1};
-      ASSERT_EQ(::pwrite(fd, head.data() + at + 900, 1, static_cast<off_t>(at + 900)), 1);
       ++flipped;
     }
+    ASSERT_EQ(::pwrite(fd, head.data(), head.size(), 0), static_cast<ssize_t>(head.size()));
     ::fsync(fd);
     ::close(fd);
     EXPECT_GT(flipped, 0);
