@@ -4,6 +4,7 @@
 #include <map>
 #include <set>
 
+#include "native/raft/config.h"
 #include "native/raft/quorum.h"
 
 namespace curve::sim {
@@ -35,10 +36,13 @@ SpaceChecker::Data SpaceChecker::data_of(size_t number) {
   uint64_t loose_sectors = 0;
   for (size_t index = 0; index < stores_.copysets().size(); ++index) {
     std::map<std::pair<ChunkKey, uint32_t>, Block> blocks;
+    // A backfill brings layers that the replica's table does not know yet.
+    replica::ReplicaGroup* group = stores_.replica(number, index);
+    const bool knows_layers = !group || !group->raft().syncing();
     stores_.running(number)->server().visit_sectors(
         stores_.copyset_id(index),
         [&](const ChunkKey& chunk, uint32_t sector, copyset::StoreServer::SectorView view) {
-          if (view.dropped) return;
+          if (view.dropped && knows_layers) return;
           Block& block = blocks[{chunk, sector / kSectorsPerBlock}];
           ++block.sectors;
           if (view.packed)
@@ -90,6 +94,19 @@ void SpaceChecker::watch() {
   world.after(kSpaceLookNs, [this] { watch(); });
 }
 
+// A forced reconfiguration leaves fewer than the pool has replicas.
+size_t SpaceChecker::fewest_voters() {
+  size_t fewest = plan_.replicas;
+  for (size_t number = 0; number < stores_.count(); ++number) {
+    for (size_t index = 0; index < stores_.copysets().size(); ++index) {
+      replica::ReplicaGroup* group = stores_.replica(number, index);
+      if (group && group->is_leader())
+        fewest = std::min<size_t>(fewest, raft::voters_in(group->raft().config()));
+    }
+  }
+  return fewest;
+}
+
 // A write fails at once only if no majority could store it. After a wait it may also fail because a
 // full store has to stand in for one that is away.
 void SpaceChecker::refused(const std::string& client, uint64_t begin_ns) {
@@ -105,7 +122,8 @@ void SpaceChecker::refused(const std::string& client, uint64_t begin_ns) {
              " of " + std::to_string(looks.total_blocks) + " blocks";
   }
   const bool has_waited = now - begin_ns >= plan_.client.space_wait_ns / 32;
-  if (overfull > (has_waited ? 0 : plan_.replicas - raft::quorum_of(plan_.replicas))) return;
+  const size_t voters = fewest_voters();
+  if (overfull > (has_waited ? 0 : voters - raft::quorum_of(voters))) return;
   verdict_.fail("R8 ENOSPC", client + " got ENOSPC after " +
                                  std::to_string((now - begin_ns) / kMillisecond) +
                                  " ms, although the data fits" + needs);

@@ -32,6 +32,7 @@ class SpaceChecker {
     uint64_t needed_blocks = 0, total_blocks = 0;
   };
   Data data_of(size_t number);
+  size_t fewest_voters();
   void look_at(size_t number, uint64_t now_ns);
 
   Verdict& verdict_;
