@@ -367,7 +367,7 @@ void Membership::disturb(size_t index, const Report& seen) {
   }
   if (dice < 74) {
     if (member.role == raft::MemberRole::kVoter || random_.chance(plan_.promote_chance))
-      change(index, seen, MemberChange::kRemove, member.store);
+      change(index, seen, dice < 70 ? MemberChange::kRemove : MemberChange::kEvict, member.store);
     return;
   }
   if (dice < 80) return change(index, seen, MemberChange::kPrefer, member.store);
@@ -411,7 +411,8 @@ void Membership::send(size_t store, std::function<void(copyset::StoreServer&)> o
 void Membership::change(size_t index, const Report& seen, MemberChange kind, const StoreId& store) {
   const copyset::MemberOrder order{stores_.copyset_id(index), kind, store, voters_};
   static const char* const kChanges[] = {" becomes a learner", " becomes a voter",
-                                         " is no member any more", " is preferred as leader"};
+                                         " is no member any more", " is preferred as leader",
+                                         " is evicted"};
   const std::string what =
       "store" + std::to_string(StoreNodes::number_of(store)) + kChanges[static_cast<size_t>(kind)];
   send(seen.store, [this, order, index, what](copyset::StoreServer& server) {

@@ -340,6 +340,21 @@ TEST_F(Membership, AReplicaThatKeepsUpStaysWhileAnotherDoesNot) {
   change(copyset, MemberChange::kRemove, gone);
 }
 
+// R26: the metaservers know that the healthy voter shares a failure domain with another one.
+TEST_F(Membership, AnEvictionRemovesAHealthyVoterBesideADeadOneButKeepsAMajority) {
+  const CopysetId copyset = id(0);
+  run_until([] {}, [&] { return leader(copyset) >= 0; });
+  change(copyset, MemberChange::kAddLearner, store(3));
+  EXPECT_EQ(join(3, {copyset}).size(), 1u);
+  change(copyset, MemberChange::kPromote, store(3));
+  const int at = leader(copyset);
+  const StoreId healthy = store((at + 2) % 3);
+  stop_server((at + 1) % 3);
+  wait(kSecond);
+  EXPECT_FALSE(raft::is_voter(change(copyset, MemberChange::kEvict, healthy).config, healthy));
+  EXPECT_FALSE(order(at, {copyset, MemberChange::kEvict, store(3), 2}).applied);
+}
+
 TEST_F(Membership, OrdersOutOfPlaceAreRefusedWithAReason) {
   const CopysetId copyset = id(0);
   run_until([] {}, [&] { return leader(copyset) >= 0; });
