@@ -201,8 +201,8 @@ void PageRefills::begin_round(Refill& refill, const Copyset& copyset) {
   refill.old_peer = {};
   for (const raft::Member& member : std::span(raft.config().members).first(raft.config().count))
     if (member.store != store_.id) refill.peers.push_back(member.store);
-  std::ranges::stable_partition(refill.peers,
-                                [&](const StoreId& peer) { return peer != raft.leader(); });
+  std::stable_partition(refill.peers.begin(), refill.peers.end(),
+                        [&](const StoreId& peer) { return peer != raft.leader(); });
 }
 
 void PageRefills::ask_next_peer(Refill& refill, Copyset& copyset) {
