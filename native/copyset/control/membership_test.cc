@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "native/copyset/testing/simulated_spine.h"
+#include "native/raft/config.h"
 
 namespace curve::copyset {
 namespace {

@@ -21,6 +21,10 @@ ENVIRONMENT = {
     "HOME": "/var/lib/root",
 }
 VERIFIED_IO = shlex.join(["python", "-c", Path(__file__).with_name("verified_io.py").read_text()])
+REINSTALL = (
+    "systemctl stop 'curve-*' && userdel curve && useradd --system another && rm -r /etc/curve "
+    "/var/lib/curve-* /etc/systemd/system/curve-* /etc/systemd/system/*.wants/curve-*"
+)
 
 
 def own_cgroup():
@@ -94,3 +98,16 @@ class SystemdHost:
             for path, _, _ in os.walk(self._cgroup, topdown=False):
                 os.rmdir(path)
         return not self._cgroup.exists()
+
+
+def healthy(host):
+    def findings():
+        return json.loads(host.spawn("curve health --json").communicate()[0])["findings"]
+
+    eventually(findings, "a cluster without findings", holds=lambda found: not found, seconds=240)
+
+
+def metaservers(host):
+    listed = host.curve("metaserver list")["metaservers"]
+    assert all(each["is_up"] and each["state"] == "voter" for each in listed), listed
+    return {each["grpc_address"].partition(":")[0]: each["node_id"] for each in listed}

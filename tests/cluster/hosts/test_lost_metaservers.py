@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from cluster.hosts.machines import Machine
-from cluster.hosts.test_runbooks import REINSTALL, healthy, metaservers
+from cluster.hosts.systemd_hosts import REINSTALL, healthy, metaservers
 from harness.wait import eventually
 
 from curve_py.client import Cluster

@@ -7,13 +7,12 @@ read from their guides.
 
 from __future__ import annotations
 
-import json
 import os
 import re
 import tarfile
 
 import pytest
-from cluster.hosts.systemd_hosts import VERIFIED_IO
+from cluster.hosts.systemd_hosts import REINSTALL, VERIFIED_IO, healthy, metaservers
 from harness.clients.nvme_host import HOST_NQN
 from harness.nodes.shares import OLD_GANESHA
 from harness.paths import ROOT
@@ -22,11 +21,6 @@ from harness.wait import eventually
 from curve_py.linux.programs import run_program
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
-
-REINSTALL = (
-    "systemctl stop 'curve-*' && userdel curve && useradd --system another && rm -r /etc/curve "
-    "/var/lib/curve-* /etc/systemd/system/curve-* /etc/systemd/system/*.wants/curve-*"
-)
 
 
 def interrupted(host, words):
@@ -38,19 +32,6 @@ def interrupted(host, words):
 def stores(host):
     listed = host.curve("chunkserver list")["chunkservers"]
     return {each["server"]: each for each in listed if each["life"] != "removed"}
-
-
-def healthy(host):
-    def findings():
-        return json.loads(host.spawn("curve health --json").communicate()[0])["findings"]
-
-    eventually(findings, "a cluster without findings", holds=lambda found: not found, seconds=240)
-
-
-def metaservers(host):
-    listed = host.curve("metaserver list")["metaservers"]
-    assert all(each["is_up"] and each["state"] == "voter" for each in listed), listed
-    return {each["grpc_address"].partition(":")[0]: each["node_id"] for each in listed}
 
 
 def grow_from_one_host_to_three(one, two, three, join):
