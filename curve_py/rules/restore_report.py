@@ -10,7 +10,10 @@ STORES = "the stores"  # the source of a restore without a backup
 
 
 def report_lines(report: pb.RestoreReport, source: str, dry_run: bool) -> Iterator[str]:
-    for each in report.differences:
+    """A copy is recent, so its time comes last and stands for the lines on later changes."""
+    copies = [each for each in report.differences if each.kind == "copy_used"]
+    skipped = ("copy_used", "possibly_undone") if copies else ()
+    for each in (*(each for each in report.differences if each.kind not in skipped), *copies):
         yield f"{each.kind}: {each.text}"
         if each.remedy:
             yield f"    {each.remedy}"

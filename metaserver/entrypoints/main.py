@@ -157,7 +157,8 @@ def _check_directory(settings: MetaserverSettings) -> None:
         raise ConfigError(
             f"{directory} is empty: this metaserver has lost its store or was never set up.",
             "Check that the right disk is mounted there. If the store is lost, replace this"
-            " metaserver: a new node_id and --join, see docs/guides/recovery.md. (Only a new"
+            " metaserver: a new node_id and --join. If all metaservers are lost, the chunkservers"
+            " have a copy for `curve metadata restore`. See docs/guides/recovery.md. (Only a new"
             " cluster is formed with --bootstrap, once, on each of its first metaservers.)",
         )
     directory.mkdir(parents=True, exist_ok=True)

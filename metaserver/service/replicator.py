@@ -187,7 +187,7 @@ class Replicator:
         if self._events.stopped:
             raise UnavailableError("This metaserver is shutting down.")
         if self.awaits_restore:
-            raise UnavailableError(_AWAITS_RESTORE)
+            raise UnavailableError(_AWAITS_RESTORE, "Run it, as docs/guides/recovery.md describes.")
         if self._leader_term:
             raise UnavailableError("This metaserver has just been elected and is catching up.")
         address = self.leader_address()

@@ -93,8 +93,12 @@ def test_names_sizes_snapshots_policies_and_revocations_outlast_two_losses(site,
         assert "live cluster" in site.run("metadata", "restore").stdout
 
         site.lose_metaservers()
+        tried = site.run("metadata", "restore", "--dry-run", json=False).stdout
+        assert "copy_used" in tried
+        assert "possibly_undone" not in tried
+        assert "curve metadata restore" in site.run("health").stdout
         report = site.restore()
-        assert "copy_used" in report
+        assert {"copy_used", "possibly_undone"} <= report.keys()
         assert "volume_recovered" not in report
         model.verify("ledger", "ledger@monday", "doomed")
         assert client.volumes().get("unused").size_bytes == 7 * MIB

@@ -45,7 +45,7 @@ CODES: dict[str, tuple[Severity, str]] = {
     ),
     "metaservers_refuse": (
         _ERROR,
-        "The metaservers refuse the request, usually because of the secret or the clock.",
+        "The metaservers refuse: the secret or clock differs, or a restore is pending.",
     ),
     "chunkservers_unheard": (
         _ERROR,

@@ -51,6 +51,14 @@ def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError
     if refusal := next((each for each in refusals if not isinstance(each, _SILENT)), None):
         remedy = refusal.remedy or "See the log of the metaservers."
         return finding("metaservers_refuse", "", refusal.message, do(investigate(remedy)))
+    answers = [each for each in nodes.values() if isinstance(each, pb.NodeStatus)]
+    if answers and all(each.awaits_restore for each in answers):
+        return finding(
+            "metaservers_refuse",
+            "",
+            f"The metaservers are empty, and wait for a restore. {_WITHOUT_METASERVERS}",
+            do(step(Action.RESTORE_METADATA, f"with `curve metadata restore` {_RUNBOOK}")),
+        )
     whom = "them" if len(silent) == len(nodes) else "the silent ones"
     starts = [step(Action.START, whom, each) for each in silent]
     repairs = [
@@ -60,7 +68,7 @@ def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError
     faulty = [address for address, node in nodes.items() if _has_faulty_disk(node)]
     out = [*faulty, *silent]
     rescues = [step(Action.RESCUE_METASERVER, "them", each) for each in out]
-    restore = step(Action.RESTORE_METADATA, f"from a backup {_RUNBOOK}")
+    restore = step(Action.RESTORE_METADATA, f"from its copy on the stores {_RUNBOOK}")
     if leader := _leader_out_of_reach(nodes):
         return _leader_unreachable(leader, silent)
     if len(silent) == len(nodes):

@@ -130,9 +130,10 @@ def _copy_used(store: Chunkserver, stamp: Stamp) -> Difference:
     return Difference(
         "copy_used",
         store.data_address,
-        f"The backup is the copy on the chunkserver {store.data_address}. It has all changes up to "
-        f"{when:%Y-%m-%d %H:%M:%S} UTC.",
-        "If nothing was changed after that time, ignore the lines about later changes.",
+        f"The copy on the chunkserver {store.data_address} serves as the backup. Its last change "
+        f"was made at {when:%Y-%m-%d %H:%M:%S} UTC.",
+        "Repeat any change that you have made since. `curve metadata restore --json` lists what "
+        "to check then.",
     )
 
 
