@@ -68,7 +68,7 @@ def retire_stores(
                 "Start it, so that they can move away. If it is gone for good, give --lost.",
             )
     check_dispensable(cluster, [store.store_id for store in silent])
-    _drain_all(cluster, running, consent.accept_risk)
+    _drain_all(cluster, running, consent.accept_risk, note)
     for store in silent:
         cluster.remove_chunkserver(store.store_id, lost=consent.lost)
     for store in running:
@@ -193,12 +193,32 @@ def advice_after_removal(metaserver_count: int) -> list[str]:
     return advice
 
 
-def _drain_all(cluster: Cluster, stores: Sequence[ChunkserverInfo], accept_risk: bool) -> None:
+def begin_drain(
+    cluster: Cluster, store_id: str, accept_risk: bool, note: Callable[[str], None]
+) -> ChunkserverInfo:
+    """Also tells of each pool whose failure domain the accepted risk has narrowed."""
+    before = {pool.name: pool.failure_domain for pool in cluster.pools()} if accept_risk else {}
+    store = cluster.drain_chunkserver(store_id, accept_risk=accept_risk)
+    for pool in cluster.pools() if before else ():
+        if (old := before.get(pool.name, pool.failure_domain)) != pool.failure_domain:
+            note(
+                f"Pool '{pool.name}' now keeps its replicas apart only by {pool.failure_domain}. "
+                f"To undo that, run: curve pool update {pool.name} --failure-domain {old}"
+            )
+    return store
+
+
+def _drain_all(
+    cluster: Cluster,
+    stores: Sequence[ChunkserverInfo],
+    accept_risk: bool,
+    note: Callable[[str], None],
+) -> None:
     begun = []
     try:
         for store in stores:
             if store.life == "in_service":
-                cluster.drain_chunkserver(store.store_id, accept_risk=accept_risk)
+                begin_drain(cluster, store.store_id, accept_risk, note)
                 begun.append(store.store_id)
     except CurveError:
         for store_id in begun:

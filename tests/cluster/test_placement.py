@@ -116,3 +116,15 @@ def test_a_dead_server_is_rebuilt_on_another_ones_disk_only_by_command(running):
             running.curve(*stall.remedies[-1].steps[0].argv[1:])
             eventually(servers, holds=lambda found: found == {"aab"})
             assert volume.read(0, MIB) == content
+
+
+def test_an_accepted_drain_names_the_narrowed_pool_and_a_removed_host_stays_stopped(running):
+    start(running, 4, **{f"chunkserver_{n}": ("z", at) for n, at in enumerate("aabc", 1)})
+    running.curve("pool", "update", "--failure-domain", "server")
+    drained = running.run("chunkserver", "drain", "chunkserver-4", "--accept-risk", json=False)
+    said = " ".join((drained.stdout + drained.stderr).split())
+    assert "apart only by chunkserver" in said
+    assert "curve pool update default --failure-domain server" in said
+    running.curve("host", "remove", "c")
+    assert "chunkserver-4" not in running.names
+    running.curve("up")

@@ -24,11 +24,13 @@ def run(
 
     If a pool would lack a failure domain, it needs --accept-risk, which narrows that pool's.
     """
+    from curve_py.host.retiring import begin_drain  # too slow for a --help
+
     output = Output(json)
     directory = ClusterDirectory(dir)
     with Cluster.connect(directory.path) as cluster:
         found = find_chunkserver(cluster, directory, chunkserver)
-        changed = cluster.drain_chunkserver(found.store_id, accept_risk=accept_risk)
+        changed = begin_drain(cluster, found.store_id, accept_risk, output.note)
     names = Names(directory)
     output.result(
         {"chunkserver": names.fields(changed)},

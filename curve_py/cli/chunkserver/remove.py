@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import asdict
 from typing import Annotated
 
@@ -40,13 +41,7 @@ def run(
         loss = cluster.assess_loss(store_ids=[found.store_id]) if accept_loss else Loss(0)
         note_loss(output, loss)
         removed = cluster.remove_chunkserver(found.store_id, lost=lost, accept_loss=accept_loss)
-        # After a change of disks a new store is at that address, and its process goes on.
-        is_replaced = any(
-            other.data_address == removed.data_address and other.life != "removed"
-            for other in cluster.chunkservers()
-        )
-    is_local = directory.exists and not is_replaced
-    name = LocalCluster(directory).forget(removed.data_address) if is_local else ""
+        name = next(iter(forget_removed(cluster, directory, [removed.store_id])), "")
     local = f"; {name} was stopped, and {directory.data_dir(name)} can be deleted" if name else ""
     output.result(
         {"chunkserver": names.fields(removed), "stopped": [name] if name else [], **asdict(loss)},
@@ -54,3 +49,14 @@ def run(
     )
     if loss.copyset_count:
         output.note("`curve copyset recover` lists the copysets that now wait for you.")
+
+
+def forget_removed(
+    cluster: Cluster, directory: ClusterDirectory, store_ids: Collection[str]
+) -> list[str]:
+    """Stops the removed chunkservers that `curve up` runs, for good, and returns their names."""
+    stores = cluster.chunkservers() if directory.exists else []
+    # After a change of disks a new store is at that address, and its process goes on.
+    addresses = {each.data_address for each in stores if each.store_id in store_ids}
+    addresses -= {each.data_address for each in stores if each.life != "removed"}
+    return [name for each in sorted(addresses) if (name := LocalCluster(directory).forget(each))]

@@ -7,10 +7,12 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.chunkserver.remove import forget_removed
 from curve_py.cli.cluster.host_options import LostOption
 from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
+from curve_py.discovery.directory import ClusterDirectory
 
 
 def run(
@@ -30,10 +32,14 @@ def run(
     with Cluster.connect(dir) as cluster:
         consent = retiring.Consent(lost, accept_risk)
         removed = retiring.remove_host(cluster, name, consent, output.note)
+        forget_removed(cluster, ClusterDirectory(dir), removed.store_ids)
         status = cluster.status()
     advice = [f"Volume '{volume}' is free to be attached elsewhere." for volume in removed.volumes]
     if any(s.assigned_count for s in status.chunkservers if s.store_id in removed.store_ids):
-        advice.append("Its replicas are rebuilt where there is room. See: curve task list --follow")
+        advice.append(
+            "Its replicas are rebuilt where another failure domain has space. `curve health` says "
+            "if there is none."
+        )
     if removed.store_ids or removed.metaserver_ids:
         advice += retiring.advice_after_removal(len(status.metaservers))
     output.result({**asdict(removed), "advice": advice}, f"The host {name} is removed.", *advice)

@@ -55,6 +55,7 @@ def run(
             failure_domain=failure_domain,
             accept_risk=accept_risk,
         )
-    Output(json).result(
-        {"pool": asdict(pool)}, f"Pool '{pool.name}' is updated.", *settings_sentences(pool)
-    )
+    sentences = settings_sentences(pool)
+    if failure_domain:
+        sentences.insert(0, f"It keeps its replicas apart by {pool.failure_domain}.")
+    Output(json).result({"pool": asdict(pool)}, f"Pool '{pool.name}' is updated.", *sentences)

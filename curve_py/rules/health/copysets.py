@@ -97,7 +97,7 @@ def _accepting_less(name: str, level: str, survey: Survey) -> list[Remedy]:
         for narrower in ("server", "chunkserver")[level == "server" :]:
             if len({domain_at(each, narrower) for each in stores}) >= pool.replica_count:
                 update = run("pool update", name, "--failure-domain", narrower, "--accept-risk")
-                return [if_decided(f"the loss of one {level} may lose writes", update)]
+                return [if_decided(f"you accept that losing one {level} may lose writes", update)]
     return []
 
 
