@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "native/raft/config.h"
+#include "native/sim/disk.h"
 
 namespace curve::sim {
 
@@ -430,8 +431,8 @@ void Membership::change(size_t index, const Report& seen, MemberChange kind, con
 
 // `again`: a heartbeat has come without the replica since it was ordered first (R3). That order may
 // be on its way still.
-void Membership::join(size_t index, size_t store) {
-  const bool again = random_.chance(plan_.again_chance);
+void Membership::join(size_t index, size_t store, bool has_lost_it) {
+  const bool again = has_lost_it || random_.chance(plan_.again_chance);
   send(store, [this, index, store, again](copyset::StoreServer& server) {
     ++joins_[{index, store}];
     removed_ns_.erase({index, store});
@@ -493,7 +494,6 @@ void Membership::mend(size_t index) {
     const size_t number = StoreNodes::number_of(member.store);
     const bool runs = stores_.running(number) != nullptr;
     if (member.role == raft::MemberRole::kLearner) {
-      // Only a learner may be without its replica yet: a voter never loses it.
       if (!runs) return change(index, *seen, MemberChange::kRemove, member.store);
       if (!has_replica(index, number)) join(index, number);
       learner = member.store;
@@ -502,6 +502,9 @@ void Membership::mend(size_t index) {
     } else {
       ++alive;
       if (number != seen->store) spare = member.store;
+      // Its disk is back from before it got the replica (R19).
+      if (!has_replica(index, number) && stores_.node(number).disk->was_reverted())
+        join(index, number, true);
     }
   }
   if (alive < voters_ && learner) return change(index, *seen, MemberChange::kPromote, *learner);

@@ -59,7 +59,7 @@ class Membership {
   void mend();
   void mend(size_t index);
   void change(size_t index, const Report& seen, copyset::MemberChange kind, const StoreId& store);
-  void join(size_t index, size_t store);
+  void join(size_t index, size_t store, bool has_lost_it = false);
   void remove(size_t index, size_t store, const copyset::CommittedConfig& without);
   void tell(size_t index, const std::string& what);
   copyset::SyncLimits draw_limits(uint64_t kib_min, uint64_t kib_max);  // a second
