@@ -57,7 +57,10 @@ def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError
             "metaservers_refuse",
             "",
             f"The metaservers are empty, and wait for a restore. {_WITHOUT_METASERVERS}",
-            do(step(Action.RESTORE_METADATA, f"with `curve metadata restore` {_RUNBOOK}")),
+            if_decided(
+                "the earlier metaservers are lost for good",
+                step(Action.RESTORE_METADATA, f"with `curve metadata restore` {_RUNBOOK}"),
+            ),
         )
     whom = "them" if len(silent) == len(nodes) else "the silent ones"
     starts = [step(Action.START, whom, each) for each in silent]
