@@ -9,9 +9,8 @@
 //  - A packed block counts as unmapped, except for the sectors that have a cell. The flush may find
 //    that the write needs a whole block, and a restart before the checkpoint has to allow for that
 //    again. The reservation of a block that was packed therefore stays until the cycle ends.
-//  - A block that may be packed has cells reserved too. Whether it is packed then does not depend
-//  on
-//    how many blocks are reserved at its flush, so that equal data takes equal space on all stores.
+//  - A block that may be packed has cells reserved too. Other reservations then cannot keep it
+//    from being packed, so equal data takes equal space on all stores.
 //  - The map page of a reserved block exists or is reserved too.
 //  - Likewise, each page in which an entry punches holes is kept, or is reserved with a block.
 //  - A leader stops at the store's reserve. Followers and recovery may use the reserve, and a
