@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from curve_py.features import GUARDS, LAYERS, LOADING, PRUNING, stated_log_version, stated_release
 from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
-from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_4, LOG_0_5, NEWEST, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_4, LOG_0_5, LOG_0_6, NEWEST, since
 from metaserver.domain.results import Done
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING
@@ -24,11 +24,12 @@ VERSION_MAX = 1 << 62
 
 # The request id of InitCluster says which version has founded the cluster. A field could not say
 # so: older metaservers may be among the founders, and they stop at unknown fields.
-FOUNDING_REQUEST_ID = b"founded by log12"
+FOUNDING_REQUEST_ID = b"founded by log13"
 _FOUNDERS_FEATURES = {
     b"founded by log 5": LAYERS.bit | LOADING.bit,  # version 0.2.0
     b"founded by log10": LAYERS.bit | LOADING.bit | GUARDS.bit,  # version 0.3.0
     b"founded by log11": LAYERS.bit | LOADING.bit | GUARDS.bit | PRUNING.bit,  # version 0.4.0
+    b"founded by log12": LAYERS.bit | LOADING.bit | GUARDS.bit | PRUNING.bit,  # version 0.5.0
     FOUNDING_REQUEST_ID: LAYERS.bit | LOADING.bit | GUARDS.bit | PRUNING.bit,
 }
 
@@ -89,17 +90,27 @@ def requiring(features: int, readers_of: int) -> RequireFeatures:
     )
 
 
-TO_NEWEST_VERSION = replace(requiring(0, readers_of=PRUNING.bit), past_0_4=True)
+@since(LOG_0_6)
+@dataclass(frozen=True, slots=True)
+class RaiseLog(Command[Done]):
+    """Raises the log to version 13, as any entry of that version does, and changes nothing else."""
+
+    request_id: bytes = b""
+
+
+@handles(RaiseLog, NOTHING, fates.REPORTED, QUIET)
+def raise_log(state: MetaState, command: RaiseLog) -> Done:
+    return Done(changed=state.log_version < LOG_0_6)
 
 
 def log_awaits_enable(state: MetaState) -> bool:
     return state.log_version < NEWEST and _founders_mark(state) != FOUNDING_REQUEST_ID
 
 
-def founders_version(state: MetaState) -> RequireFeatures | None:
+def founders_version(state: MetaState) -> RequireFeatures | RaiseLog | None:
     """The command that raises the log to the version of the cluster's founder, if that is known."""
     if _founders_mark(state) == FOUNDING_REQUEST_ID:
-        return TO_NEWEST_VERSION
+        return RaiseLog()
     features = automatic_features(state)
     return requiring(0, readers_of=features) if features else None
 

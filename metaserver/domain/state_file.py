@@ -27,7 +27,7 @@ from metaserver.domain.codec import (
     dump_lines,
     to_tagged,
 )
-from metaserver.domain.log_version import LOG_0_2
+from metaserver.domain.log_version import LOG_0_2, LOG_0_6, NEWEST
 from metaserver.domain.state import Counters, MetaState, Remembered
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.attachments.records import NODE_CHARACTERS_MAX_FORMERLY, Node
@@ -54,9 +54,9 @@ from metaserver.features.transfers.records import ClaimTokens, DamagedBackup, Tr
 from metaserver.features.volumes.records import Deletion, Volume
 
 FORMAT = "curve-metaserver-snapshot"
-VERSION = 1
-# The others stood for new records and fields, which speak for themselves.
-VERSIONS_READ = (1, 2, 3, 4)
+# From log version 13 on, the header states that version, so an older metaserver stops at it. Below
+# that it states 1. Versions 2 to 4 stood for new records and fields, which speak for themselves.
+VERSIONS_READ = (1, 2, 3, 4, *range(LOG_0_6, NEWEST + 1))
 SLICE_RECORDS = 256
 _SLICE_BYTES = 32 * 1024
 _set_field = object.__setattr__
@@ -103,6 +103,7 @@ class Capture:
     """A consistent view of `state` as of now. Costs a few shallow copies."""
 
     def __init__(self, state: MetaState) -> None:
+        self._version = state.log_version if state.log_version >= LOG_0_6 else 1
         self._counters = dataclasses.asdict(state.counters)
         # An empty record is left out, so that older metaservers can read the snapshot.
         singles = (getattr(state, name) for name in _SINGLES.values())
@@ -114,7 +115,8 @@ class Capture:
         self._remembered_order = list(state.remembered_order)
 
     def header(self) -> bytes:
-        return dump_lines([{"format": FORMAT, "version": VERSION, "counters": self._counters}])
+        header = {"format": FORMAT, "version": self._version, "counters": self._counters}
+        return dump_lines([header])
 
     def records(self) -> list[list[Any]]:
         """In the order of the file, as lists whose number and meaning never change."""

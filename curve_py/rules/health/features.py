@@ -72,7 +72,7 @@ def _unused(survey: Survey) -> Iterator[tuple[str, str]]:
         yield (
             NEWEST_LOG,
             f"All metaservers read version {newest.log_version} of their log, but it has an older "
-            "one, so hidden snapshots count against the limit of a volume's snapshots.",
+            "one, so the upgrade is not complete.",
         )
 
 

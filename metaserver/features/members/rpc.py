@@ -16,7 +16,7 @@ from curve_py.service.reaching import connection_failures
 from curve_py.volume_map import check_numeric_address, split_address
 from metaserver.adapters import log_version
 from metaserver.api.rpc import ALL, CLUSTER_ADMINS, VIEWERS, Calls, rpc
-from metaserver.domain.cluster import TO_NEWEST_VERSION
+from metaserver.domain.cluster import RaiseLog
 from metaserver.domain.event_texts import Text
 from metaserver.domain.ports import NodeView, RaftNode
 from metaserver.features.members.commands import staying_ids
@@ -129,7 +129,7 @@ class MemberCalls(Calls):
         for name in feature_names(self._state.agreement.enabled & ~before):
             await record_change(self._replicator, Text("feature.enable", name))
         if is_all and self._state.log_version < log_version.LOG_VERSION:
-            await self._replicator.submit(TO_NEWEST_VERSION)
+            await self._replicator.submit(RaiseLog())
             version = f"log version {self._state.log_version}"
             await record_change(self._replicator, Text("feature.enable", version))
         return Empty()

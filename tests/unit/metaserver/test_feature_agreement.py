@@ -116,7 +116,7 @@ async def test_a_new_cluster_agrees_by_itself_once_all_metaservers_answer(
 
 
 async def test_a_new_cluster_needs_only_a_majority_of_its_metaservers(parts, cluster):
-    await eventually_async(lambda: len(parts) == 3 and parts[1].replicator.state.log_version == 12)
+    await eventually_async(lambda: len(parts) == 3 and parts[1].replicator.state.log_version == 13)
     await cluster.stop(2)
     cluster.group.elect(cluster.group.nodes[1])
     await cluster.ready()
@@ -285,7 +285,7 @@ async def test_an_upgrade_from_0_2_leaves_later_features_to_the_admin(
 
     assert await is_noticed()
     await enable(None)
-    assert restore(Capture(state).slices()).log_version == 12
+    assert restore(Capture(state).slices()).log_version == 13
     assert not await is_noticed()
 
 

@@ -12,7 +12,7 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
 from metaserver.adapters import log_version
 from metaserver.domain import machine
-from metaserver.domain.cluster import RequireFeatures
+from metaserver.domain.cluster import RaiseLog, RequireFeatures
 from metaserver.domain.codec import decode_command, encode_command
 from metaserver.domain.command import Command, declarations
 from metaserver.domain.events import Recorded, Signed
@@ -22,6 +22,7 @@ from metaserver.domain.log_version import (
     LOG_0_3,
     LOG_0_4,
     LOG_0_5,
+    LOG_0_6,
     declared_version,
     version_of,
 )
@@ -86,6 +87,7 @@ async def test_the_version_stays_when_its_last_record_is_gone(cluster):
         (RequireFeatures(1), LOG_0_2),
         (RequireFeatures(0, log_version=LOG_0_3), LOG_0_3),
         (RequireFeatures(0, past_0_4=True), LOG_0_5),
+        (RaiseLog(), LOG_0_6),
         (CreateBackup(b"r" * 16, 1, "a@b", 0, Remote("/backups", owner=Owner())), LOG_0_3),
     ],
 )
@@ -95,7 +97,7 @@ def test_the_log_and_its_snapshot_show_the_same_version(command, version):
     assert state.log_version == restore(Capture(state).slices()).log_version == version
 
 
-@pytest.fixture(params=[(b"log11", LOG_0_4), (b"log12", LOG_0_5)])
+@pytest.fixture(params=[(b"log11", LOG_0_4), (b"log13", LOG_0_6)])
 def founders_version(monkeypatch, request):
     mark, version = request.param
     monkeypatch.setattr("metaserver.service.metaserver.FOUNDING_REQUEST_ID", b"founded by " + mark)
@@ -109,7 +111,8 @@ async def test_a_cluster_rises_only_to_the_version_of_its_founder(founders_versi
     for _, data in cluster.group.log:
         machine.apply(state, data)
     assert state.log_version == founders_version
-    assert (b"past_0_4" in b"".join(Capture(state).slices())) == (founders_version == LOG_0_5)
+    # Release 0.5.0 stops at this header.
+    assert (b'"version":13,"counters"' in Capture(state).header()) == (founders_version == LOG_0_6)
 
 
 def test_whatever_a_release_cannot_read_declares_a_later_version():
