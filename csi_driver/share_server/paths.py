@@ -7,6 +7,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
+# A Pod of any user must be able to write to its claim. The sticky bit keeps one user from deleting
+# or replacing the files of another.
+NEW_DIRECTORY_MODE = 0o1777
+
 
 class SharePaths:
     """`home` exists from before the volume is attached until after it is detached, so that the

@@ -74,7 +74,7 @@ def test_libnfs_writes_lists_and_reads(shares, server, share, tmp_path):
     with shares.mount(share) as client:
         assert client.read_file("small") == b"from libnfs\n"
         client.write_file("large", large)
-        assert client.mode() == 0o777
+        assert client.mode() == 0o1777
     assert libnfs("nfs-cat", url("/large")) == large
     assert sorted(line.split()[-1] for line in libnfs("nfs-ls", url("")).splitlines()) == [
         b"large",
@@ -183,7 +183,7 @@ def test_directories(shares, server, share):
             kept, doomed, linked = create("kept", keep=True), create("doomed"), create("linked")
         assert all(directory.ready for directory in shares.served(share).directories)
         assert client.names() == ["doomed", "kept", "linked", f"linked~{linked.id}"]
-        assert [client.mode(name) for name in ("kept", "doomed", "linked")] == [0o777] * 3
+        assert [client.mode(name) for name in ("kept", "doomed", "linked")] == [0o1777] * 3
         client.write_file("kept/file", b"stays")
         assert client.names("linked") == []
         projects = [project_of(export / name) for name in ("kept/file", "doomed", "linked")]

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from csi_driver.mounter.programs import CommandError, run, summary
-from csi_driver.share_server.paths import SharePaths
+from csi_driver.share_server.paths import NEW_DIRECTORY_MODE, SharePaths
 
 BYTES_PER_INODE = 4096  # the quota for blocks does not count inodes
 INODES_MIN = 1024
@@ -85,7 +85,7 @@ def _make(path: Path, number: int) -> None:
     try:
         with os.scandir(directory) as entries:
             if next(entries, None) is None:
-                os.fchmod(directory, 0o777)
+                os.fchmod(directory, NEW_DIRECTORY_MODE)
     finally:
         os.close(directory)
 

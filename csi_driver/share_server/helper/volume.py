@@ -19,7 +19,7 @@ from uuid import UUID
 
 from csi_driver.mounter import mount_options
 from csi_driver.mounter.programs import CommandError
-from csi_driver.share_server.paths import SharePaths
+from csi_driver.share_server.paths import NEW_DIRECTORY_MODE, SharePaths
 from curve_py.types import SECTOR_BYTES
 
 # XFS creates no directory without some free space, so a full share could not record its clients.
@@ -47,7 +47,7 @@ def prepare_volume(home: str, admitted: list[str], dead: list[str]) -> list[str]
         if not paths.export.exists():
             draft = paths.export.with_suffix(".new")
             draft.mkdir(exist_ok=True)
-            draft.chmod(0o777)
+            draft.chmod(NEW_DIRECTORY_MODE)
             draft.rename(paths.export)
         _balance_reserve(paths)
         for directory in (paths.recovery, paths.records, paths.old_records):
