@@ -48,6 +48,7 @@ from curve_py.errors import (
     NotFoundError,
     UnavailableError,
 )
+from curve_py.files import make_private
 from curve_py.linux.copy_on_write import copy_on_write_warning
 from curve_py.service.native_events import NativeEvents
 from curve_py.sizes import format_size
@@ -156,6 +157,7 @@ def was_complete(settings: ChunkserverSettings) -> bool:
 def open_store(settings: ChunkserverSettings, credential: Credential) -> NativeStore:
     """Raises CurveError: damage, another process's store, no store."""
     check_devices(settings.devices)
+    make_private(settings.wal, settings.data)
     try:
         store: NativeStore = _native()(
             wal=str(settings.wal),

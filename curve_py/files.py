@@ -1,4 +1,4 @@
-"""Small files that are replaced as a whole. Blocks."""
+"""Small files that are replaced as a whole, and the modes of private ones. Blocks."""
 
 from __future__ import annotations
 
@@ -47,6 +47,17 @@ def write_durably(path: Path, content: str, like: os.stat_result | None = None) 
             fresh.unlink()
         raise
     sync_folder(path.parent)
+
+
+def make_private(*paths: Path) -> None:
+    """Closes files and folders that were created under a wider umask. It leaves alone what is
+    missing or not ours to change, and devices, whose group may be how this process reaches them.
+    """
+    for path in paths:
+        with contextlib.suppress(OSError):
+            mode = path.stat().st_mode
+            if mode & 0o077 and (stat.S_ISREG(mode) or stat.S_ISDIR(mode)):
+                path.chmod(stat.S_IMODE(mode) & ~0o077)
 
 
 def sync_folder(folder: Path) -> None:

@@ -41,5 +41,6 @@ def launch(module: str) -> int:
     """Loads a service's module and runs its `main`. Returns the exit code."""
     # Without this, a child that runs as `python -m` imports from the current directory first.
     os.environ["PYTHONSAFEPATH"] = "1"
+    os.umask(0o077)  # A file that other users must read gets its mode where it is created.
     code: int = load(module).main()
     return code

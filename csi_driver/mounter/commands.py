@@ -395,7 +395,8 @@ def renew_directory(path: str) -> None:
     with contextlib.suppress(OSError):  # it is not there, not empty, or something is mounted
         found = os.lstat(path)
         os.rmdir(path)
-        os.mkdir(path, stat.S_IMODE(found.st_mode))
+        os.mkdir(path)
+        os.chmod(path, stat.S_IMODE(found.st_mode))
         os.chown(path, found.st_uid, found.st_gid)
 
 

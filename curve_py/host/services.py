@@ -183,7 +183,6 @@ class Services:
                 stderr=log,
                 cwd="/",
                 env=clean_environment(),
-                umask=0o077,
             )
             try:
                 while not result.exists() and child.poll() is None and time.monotonic() < deadline:

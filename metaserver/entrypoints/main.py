@@ -17,7 +17,7 @@ from curve_py.access.credential import Credential
 from curve_py.access.keyring import Keyring
 from curve_py.access.protection import check_protection, record_protection
 from curve_py.errors import ConfigError, CurveError, InternalError
-from curve_py.files import write_durably
+from curve_py.files import make_private, write_durably
 from curve_py.proto.access_pb2_grpc import (
     add_AccessServiceServicer_to_server,
     add_KeyringServiceServicer_to_server,
@@ -162,6 +162,7 @@ def _check_directory(settings: MetaserverSettings) -> None:
             " cluster is formed with --bootstrap, once, on each of its first metaservers.)",
         )
     directory.mkdir(parents=True, exist_ok=True)
+    make_private(directory)
     if settings.restore:
         write_durably(directory / RESTORE_MARK, "")
     elif settings.beginning:

@@ -36,6 +36,21 @@ def own() -> Iterator[RunningCluster]:
         shutil.rmtree(running.directory, ignore_errors=True)
 
 
+def test_the_servers_keep_their_files_private_and_close_older_ones(own: RunningCluster) -> None:
+    data = own.directory / "data"
+
+    def open_to_others() -> list[Path]:
+        return [path for path in data.rglob("*") if path.stat().st_mode & 0o077]
+
+    assert open_to_others() == []
+    own.crash("metaserver-1")
+    own.crash("chunkserver-1")
+    for name in ("metaserver-1", "chunkserver-1/wal", "chunkserver-1/data"):
+        (data / name).chmod(0o755)
+    own.up()
+    assert open_to_others() == []
+
+
 def test_up_names_a_metaserver_that_cannot_start(own: RunningCluster, tmp_path: Path) -> None:
     data = own.directory / "data" / "metaserver-3"
     own.crash("metaserver-3")

@@ -6,11 +6,13 @@ import contextlib
 
 from csi_driver.mounter.programs import CommandError
 from csi_driver.share_server.paths import SharePaths
+from curve_py.files import make_private
 
 
 def create_home(home: str, floating_address: str) -> None:
     paths = SharePaths(home)
     paths.volume.mkdir(0o700, parents=True, exist_ok=True)
+    make_private(paths.home)  # A mount hides the mode of its mount point.
     paths.floating_address.write_text(floating_address)
 
 
