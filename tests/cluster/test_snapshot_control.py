@@ -134,6 +134,29 @@ def test_a_group_holds_a_prefix_of_dependent_writes(cluster):
         chain.delete()
 
 
+def test_a_policy_cuts_the_volumes_of_one_host_at_one_moment(cluster):
+    with cluster.connect() as client:
+        chain, taken = Chain(client, "nightly"), {}
+        for name in chain.names:
+            client.volumes().label(name, {"app": "db"})
+        client.policies().put("db", labels="app=db", every="300d", keep=10)
+
+        def newest():
+            found = [each.name for n in chain.names for each in client.snapshots().list(n)]
+            return len(found) == 2 * len(taken) + 2 and max(each.split("@")[1] for each in found)
+
+        with chain.writing(), slow_orders(cluster, client):
+            for _ in range(8):
+                before = chain.acknowledged
+                client.policies().run("db")
+                short_name = eventually(newest, seconds=BOUND_SECONDS)
+                taken[short_name] = before, chain.acknowledged + 1
+        client.policies().delete("db")
+        for short_name, bounds in taken.items():
+            chain.check(short_name, bounds)
+        chain.delete()
+
+
 def test_snapshots_go_on_when_the_leader_of_the_metaservers_dies(cluster):
     """The snapshots follow each other without a pause, so the kill most likely interrupts one."""
     with cluster.connect() as client:

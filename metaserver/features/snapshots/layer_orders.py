@@ -68,11 +68,15 @@ class LayerOrders:
         self._health = health
 
     async def find_leaders(
-        self, copyset_ids: Collection[int], tries: float = math.inf
+        self,
+        copyset_ids: Collection[int],
+        tries: float = math.inf,
+        missing: set[int] | None = None,
     ) -> dict[int, bytes]:
         """The store that has just said that it leads, for each copyset that was found in time.
 
-        The question changes nothing, and it opens the connection that a hold will use.
+        The question changes nothing, and it opens the connection that a hold will use. Each
+        copyset leaves `missing` as it is found, for a caller that may cancel the call.
         """
         leaders: dict[int, bytes] = {}
         unused_id = self._replicator.state.counters.next_volume_id
@@ -81,6 +85,8 @@ class LayerOrders:
             items = [LayerItem(copyset_id, 0, unused_id) for copyset_id in asked]
             outcome, _ = await self._gateway.freed_bytes(store, items)
             leaders.update(dict.fromkeys(outcome.applied, store.store_id))
+            if missing:
+                missing.difference_update(outcome.applied)
             return outcome
 
         await self._order(copyset_ids, ask, tries)
@@ -89,7 +95,7 @@ class LayerOrders:
     async def send_once(
         self, leaders: Mapping[int, bytes], step: LayerStep, items: Items, hold: Hold = NO_HOLD
     ) -> Answers:
-        """To these leaders and no other store, all at the same time. Raises NoSpaceError."""
+        """To these leaders and no other store, all at the same time."""
         by_store: dict[bytes, list[LayerItem]] = {}
         for copyset_id, store_id in leaders.items():
             by_store.setdefault(store_id, []).extend(items[copyset_id])
@@ -106,7 +112,6 @@ class LayerOrders:
         answers = Answers()
         for outcome in await asyncio.gather(*map(send, by_store)):
             answers.add(outcome)
-        answers.check_space()
         return answers
 
     async def send_until_answered(self, step: LayerStep, items: Items) -> Answers:

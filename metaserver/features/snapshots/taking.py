@@ -15,16 +15,17 @@ import asyncio
 import logging
 import secrets
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 
 from curve_py import clock
 from curve_py.errors import CurveError, CurveTimeoutError
 from metaserver.domain.layer_ports import Hold, LayerItem, LayerStep
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.results import Postponed, RefusedError
+from metaserver.domain.state import MetaState
 from metaserver.features.snapshots.chain_keeper import ChainKeeper
 from metaserver.features.snapshots.commands.snapshots import (
-    GROUP_SIZE_MAX,
+    POLICY_GROUP_SIZE_MAX,
     AbortSnapshots,
     BeginSnapshots,
     FinishSnapshots,
@@ -48,6 +49,30 @@ _NO_LAYER = "clones are still being flattened to make room in the chain"
 _NOT_IN_TIME = "not every copyset has held its writes and applied the cut in time"
 
 
+@dataclass(slots=True)
+class Holdup:
+    """What keeps one call of `take` from its end."""
+
+    trouble: str = _NO_LEADER
+    volume_ids: set[int] = field(default_factory=set)  # that wait for a layer, or are busy
+    leaderless: set[int] = field(default_factory=set)  # copysets, like the next
+    late: set[int] = field(default_factory=set)  # for the last hold or cut that has failed
+
+    @property
+    def has_paused_writes(self) -> bool:
+        return self.trouble == _NOT_IN_TIME and not self.volume_ids
+
+    def culprits(self, state: MetaState, volumes: Iterable[Volume]) -> set[int]:
+        """The ids of the volumes without which the others may succeed. Empty if that is unknown."""
+        copyset_ids = self.late or self.leaderless
+        return self.volume_ids or {
+            volume.volume_id
+            for volume in volumes
+            if volume.volume_id in state.volumes
+            and any(each.copyset_id in copyset_ids for each in reached_copysets(state, volume))
+        }
+
+
 class VolumeSnapshots:
     """One per process; `abort_abandoned` is a duty of the leader."""
 
@@ -59,29 +84,32 @@ class VolumeSnapshots:
         self._attempts: set[int] = set()  # that calls of this process are making
 
     async def take(
-        self, request_id: bytes, wanted: BeginSnapshots, seconds: float
+        self,
+        request_id: bytes,
+        wanted: BeginSnapshots,
+        seconds: float,
+        holdup: Holdup | None = None,
     ) -> tuple[int, ...]:
         """Returns the ids of the finished snapshots. `attempt` and `at_ms` of `wanted` are chosen
-        here. Raises CurveError.
+        here. Raises CurveError, which `holdup` then explains.
         """
-        trouble, hold_ms = _NO_LEADER, HOLD_MS_MIN
+        holdup, hold_ms = holdup or Holdup(), HOLD_MS_MIN
         try:
             async with asyncio.timeout(seconds):
                 if request_id not in self._replicator.state.remembered:
-                    trouble = _NO_LAYER
-                    await self._make_room(wanted)
-                    trouble = _NO_LEADER
+                    await self._make_room(wanted, holdup)
                     await self._sync(wanted, min(SYNC_SECONDS, 0.6 * seconds))
                 while request_id not in (await self._replicator.read_barrier()).remembered:
-                    leaders, trip_ms = await self._prepare(wanted)
+                    leaders, trip_ms = await self._prepare(wanted, holdup)
                     hold_ms = min(max(hold_ms, _TRIPS_PER_HOLD * trip_ms), HOLD_MS_MAX)
-                    trouble = _NOT_IN_TIME
-                    if ids := await self._attempt(request_id, wanted, leaders, hold_ms):
+                    holdup.trouble = _NOT_IN_TIME
+                    if ids := await self._attempt(request_id, wanted, leaders, hold_ms, holdup):
                         return ids
                     await asyncio.sleep(2 * hold_ms / 1000)  # the holds expire, and writes catch up
                     hold_ms = min(2 * hold_ms, HOLD_MS_MAX)
         except TimeoutError:
-            raise CurveTimeoutError(f"No snapshot was taken: {trouble}.", STUCK_REMEDY) from None
+            message = f"No snapshot was taken: {holdup.trouble}."
+            raise CurveTimeoutError(message, STUCK_REMEDY) from None
         except CurveError:
             # An earlier copy of this request may have taken the names meanwhile.
             if request_id not in self._replicator.state.remembered:
@@ -89,10 +117,12 @@ class VolumeSnapshots:
         first = await self._meta.change(FinishSnapshots(request_id, 0))  # answered from memory
         return first.snapshot_ids
 
-    async def _make_room(self, wanted: BeginSnapshots) -> None:
-        for new in wanted.snapshots[:GROUP_SIZE_MAX]:
+    async def _make_room(self, wanted: BeginSnapshots, holdup: Holdup) -> None:
+        for new in wanted.snapshots[:POLICY_GROUP_SIZE_MAX]:
             if volume := self._replicator.state.find_volume(new.volume_name, new.volume_id):
+                holdup.trouble, holdup.volume_ids = _NO_LAYER, {volume.volume_id}
                 await self.chains.make_room(volume.volume_id, is_hidden=wanted.hidden)
+        holdup.trouble, holdup.volume_ids = _NO_LEADER, set()
 
     async def _sync(self, wanted: BeginSnapshots, seconds: float) -> None:
         try:
@@ -103,7 +133,9 @@ class VolumeSnapshots:
         if late := await self._meta.health.sync_orders.sync(mounts, seconds):
             _log.warning("a snapshot does not wait for a sync", extra={"nodes": " ".join(late)})
 
-    async def _prepare(self, wanted: BeginSnapshots) -> tuple[dict[int, bytes], int]:
+    async def _prepare(
+        self, wanted: BeginSnapshots, holdup: Holdup
+    ) -> tuple[dict[int, bytes], int]:
         """Returns the leaders, and the milliseconds in which they have answered. A request that
         cannot succeed ends or waits here, and uses no id.
         """
@@ -115,23 +147,34 @@ class VolumeSnapshots:
         state = self._replicator.state
         reached = {c.copyset_id for volume in volumes for c in reached_copysets(state, volume)}
         began = clock.monotonic()
-        leaders = await self._orders.find_leaders(reached)
+        holdup.leaderless = set(reached)
+        leaders = await self._orders.find_leaders(reached, missing=holdup.leaderless)
         return leaders, int(1000 * (clock.monotonic() - began))
 
     async def _attempt(
-        self, request_id: bytes, wanted: BeginSnapshots, leaders: dict[int, bytes], hold_ms: int
+        self,
+        request_id: bytes,
+        wanted: BeginSnapshots,
+        leaders: dict[int, bytes],
+        hold_ms: int,
+        holdup: Holdup,
     ) -> tuple[int, ...]:
         """Returns no ids if it has failed."""
         attempt = 1 + secrets.randbits(52)
         self._attempts.add(attempt)
         try:
+            is_busy = self._replicator.state.is_busy
+            holdup.volume_ids = {
+                new.volume_id for new in wanted.snapshots if is_busy(new.volume_id)
+            }
             begun = await self._meta.change(replace(wanted, attempt=attempt, at_ms=clock.now_ms()))
+            holdup.volume_ids = set()
             volumes = self._replicator.state.volumes
             items = self._cuts_of(volumes[i] for i in begun.snapshot_ids if i in volumes)
             if grown := items.keys() - leaders.keys():  # a volume was resized since `_prepare`
                 leaders |= await self._orders.find_leaders(grown)
             leaders = {copyset_id: leaders[copyset_id] for copyset_id in items}
-            if not await self._cut(leaders, items, Hold(attempt, hold_ms)):
+            if not await self._cut(leaders, items, Hold(attempt, hold_ms), holdup):
                 return ()
             result = await self._replicator.submit(FinishSnapshots(request_id, attempt))
             if isinstance(result, SnapshotsTaken):
@@ -152,7 +195,9 @@ class VolumeSnapshots:
             for copyset in reached_copysets(self._replicator.state, snapshot)
         )
 
-    async def _cut(self, leaders: Mapping[int, bytes], items: Items, hold: Hold) -> bool:
+    async def _cut(
+        self, leaders: Mapping[int, bytes], items: Items, hold: Hold, holdup: Holdup
+    ) -> bool:
         """Whether every copyset has applied the cut."""
         if len(items) == 1:  # one log entry is one point in time
             answers = await self._orders.send_until_answered(LayerStep.CUT, items)
@@ -161,6 +206,8 @@ class VolumeSnapshots:
         for step in (LayerStep.HOLD, LayerStep.CUT):
             answers = await self._orders.send_once(leaders, step, items, hold)
             if missing := items.keys() - answers.applied:
+                holdup.late = answers.no_space or missing
+                answers.check_space()
                 about = {"step": step, "copysets": len(missing), "hold_ms": hold.duration_ms}
                 _log.info("an attempt to take a snapshot failed", extra=about)
                 return False

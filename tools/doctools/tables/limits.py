@@ -32,7 +32,9 @@ from metaserver.features.snapshots.chains import (
 )
 from metaserver.features.snapshots.commands.snapshots import (
     GROUP_SIZE_MAX,
+    POLICY_GROUP_SIZE_MAX,
 )
+from metaserver.features.snapshots.host_groups import COPYSETS_PER_PLACE
 
 from doctools.markdown import table
 from doctools.quantities import count, duration
@@ -111,6 +113,11 @@ def _snapshots() -> Rows:
             f"at most {types.NAME_CHARACTERS_MAX} characters",
         ),
         ("Snapshots taken together", f"at most {GROUP_SIZE_MAX}"),
+        (
+            "Volumes that a policy cuts at one moment",
+            f"at most {POLICY_GROUP_SIZE_MAX}; each counts once for every {COPYSETS_PER_PLACE} "
+            "copysets that it reaches",
+        ),
         (
             "Snapshots that a volume is built on, with those of its sources",
             f"at most {CHAIN_SNAPSHOTS_MAX}",

@@ -20,7 +20,7 @@ from metaserver.domain.export_fencing import end_export
 from metaserver.domain.fencing import without_attachments
 from metaserver.domain.labels import labels_of_copy
 from metaserver.domain.limits import check_labels, check_name
-from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_6, since
 from metaserver.domain.reach import remove_volume
 from metaserver.domain.results import Done, PostponedError, Reason, RefusedError, refuse_invalid
 from metaserver.domain.snapshot_index import By
@@ -47,6 +47,7 @@ from metaserver.features.volumes.records import (
 )
 
 GROUP_SIZE_MAX = 100
+POLICY_GROUP_SIZE_MAX = 256  # a copyset cuts no more at once (kGroupVolumesMax)
 
 
 # --- Taking -------------------------------------------------------------------------------------
@@ -59,12 +60,17 @@ class NewSnapshot:
     name: str  # the part after "@"; a hidden snapshot needs none
 
 
+def policy_group_size_max(state: MetaState) -> int:
+    """Older metaservers would refuse a larger group, and reach another state (R16)."""
+    return POLICY_GROUP_SIZE_MAX if state.log_version >= LOG_0_6 else GROUP_SIZE_MAX
+
+
 def volumes_of(state: MetaState, command: BeginSnapshots) -> list[Volume]:
     """The volumes that the command names. Raises RefusedError if it cannot be carried out."""
-    if not 1 <= len(command.snapshots) <= GROUP_SIZE_MAX:
-        refuse_invalid(
-            f"One request takes 1 to {GROUP_SIZE_MAX} snapshots, not {len(command.snapshots)}."
-        )
+    is_policys = command.schedule.startswith(POLICY_MARK)
+    most = policy_group_size_max(state) if is_policys else GROUP_SIZE_MAX
+    if not 1 <= len(command.snapshots) <= most:
+        refuse_invalid(f"One request takes 1 to {most} snapshots, not {len(command.snapshots)}.")
     refuse_invalid(check_labels(command.labels))
     if command.token:
         mirrors.need_token(state, command.schedule.removeprefix(SNAPSHOT_MARK), command.token)
