@@ -57,6 +57,8 @@ def exact_seconds(text: str) -> Fraction:
     parts = _PART.findall(lowered) if is_well_formed else []
     if not parts or any(unit not in _UNITS for _, unit in parts):
         raise InvalidError(f"'{text}' is not a duration.", _EXAMPLE)
+    if re.fullmatch(r"[0-9.\s]+M\s*", text):
+        raise InvalidError(f"'{text}' could mean minutes or months.", "Write m or mo.")
     return sum((Fraction(number) * _UNITS[unit] for number, unit in parts), Fraction())
 
 

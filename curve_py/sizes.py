@@ -54,6 +54,8 @@ def parse_rate(text: str | int) -> int:
     size = _PER_SECOND.sub("", text) if isinstance(text, str) else text
     if bits := _BITS.fullmatch(str(size)):
         return math.ceil(Fraction(parse_size(f"{bits['number']}{bits['prefix']}B"), 8))
+    if re.search(r"[kKMGT]b$", str(size)):
+        raise InvalidError(f"'{text}' could mean bits or bytes.", "Write it like 80Mbit or 10MB.")
     return parse_size(size)
 
 

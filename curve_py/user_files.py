@@ -73,6 +73,10 @@ def read_toml(path: Path) -> dict[str, Any]:
         raise ConfigError(
             f"{path} is not TOML: line {line} is not UTF-8.", "Save the file as UTF-8."
         ) from None
+    except RecursionError:
+        raise ConfigError(
+            f"{path} nests its arrays or tables too deeply.", "Name a configuration file."
+        ) from None
     except ValueError as error:
         raise ConfigError(
             f"{path} is not TOML: {error}.",

@@ -10,7 +10,6 @@ import signal
 from dataclasses import fields
 from functools import partial
 
-from csi_driver.arguments import say_no_effect
 from curve_py.durations import parse_seconds
 from curve_py.errors import ConfigError, InvalidError
 
@@ -43,9 +42,12 @@ def _run(given: argparse.Namespace) -> int:
         raise InvalidError(f"'{given.claim}' names no claim.", "Write NAMESPACE/CLAIM.")
     for field in ("storage_class", "size", "memory", "ignore_budget"):
         if given.abort and getattr(given, field):
-            say_no_effect(f"--{field.replace('_', '-')}", "with --abort, which copies nothing")
+            flag = f"--{field.replace('_', '-')}"
+            raise InvalidError(f"{flag} has no effect with --abort.", "Leave it out.")
     if given.copy_only and given.ignore_budget:
-        say_no_effect("--ignore-budget", "with --copy-only, which stops no Pod")
+        raise InvalidError(
+            "--ignore-budget has no effect with --copy-only, which stops no Pod.", "Leave it out."
+        )
     if not importlib.util.find_spec("lightkube"):
         raise ConfigError(
             "The Kubernetes client is not installed.", "Run: pip install '.[kubernetes]'"

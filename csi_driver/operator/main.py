@@ -20,9 +20,9 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from csi_driver.arguments import Parser
 from csi_driver.move_in.command import add_arguments as add_move_in
 from curve_py.addresses import parse_addresses
+from curve_py.arguments import Parser
 from curve_py.errors import ConfigError, CurveError, UnavailableError
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.structured_log import set_up_logging

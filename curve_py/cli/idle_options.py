@@ -1,7 +1,7 @@
-"""Says which of the given options have no effect, and why.
+"""Finds the parts of a command line that its verb would not obey. verb.py refuses such a line.
 
-A released command line is not refused later, so such an option gets a sentence on standard error.
-A new verb refuses such combinations instead, and needs no row here. Pure.
+The rules for repeated and empty values hold for every verb by themselves. An option that has no
+effect beside another one, or without it, needs a row in IDLE. Pure.
 """
 
 from __future__ import annotations
@@ -10,21 +10,12 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from curve_py.rules.labels import split_labels
-from curve_py.types import ENCRYPTED_LABEL
-
 
 class Idle(NamedTuple):
     verbs: tuple[str, ...]
     parameters: tuple[str, ...]  # of their function `run`
     when: Callable[[Mapping[str, Any]], object]  # gets the values of all parameters
     why: str
-
-
-def _has_own_encryption_label(values: Mapping[str, Any]) -> bool:
-    labels = (each.partition("=") for each in split_labels(values["label"]))
-    key, value = ENCRYPTED_LABEL
-    return any(each[0] == key and each[2] != value for each in labels)
 
 
 IDLE = (
@@ -39,6 +30,15 @@ IDLE = (
         ("dir",),
         lambda v: v["system"],
         "with --system, which names what is measured",
+    ),
+    Idle(
+        ("bench run",),
+        (
+            *("dir", "system", "floor", "runs", "seconds", "volume_size", "drain", "budget"),
+            *("limit", "check", "html", "through", "only", "against", "round_trip"),
+        ),
+        lambda v: v["list_"],
+        "with --list, which measures nothing",
     ),
     Idle(
         ("chunkserver maintenance",),
@@ -89,6 +89,12 @@ IDLE = (
         "with --every, because an interval has no time zone",
     ),
     Idle(
+        ("pool update",),
+        ("accept_risk",),
+        lambda v: not (v["replicas"] or v["failure_domain"]),
+        "without --replicas or --failure-domain, because no other setting lowers the protection",
+    ),
+    Idle(
         ("top",),
         ("interval",),
         lambda v: v["once"] or v["json"],
@@ -101,45 +107,57 @@ IDLE = (
         "on a snapshot, which is always read-only",
     ),
     Idle(
-        ("volume create", "share create"),
-        ("stripe_unit",),
-        lambda v: v["stripe_count"] == 1,
-        "without a --stripe-count above 1",
-    ),
-    Idle(
-        ("volume create",),
-        ("label",),
-        lambda v: v["encrypted"] and _has_own_encryption_label(v),
-        f"on the key '{ENCRYPTED_LABEL[0]}', which --encrypted sets",
-    ),
-    Idle(
         ("volume detach",),
         ("force",),
         lambda v: v["attachment"],
         "with --attachment, which ends the attachment even while it is in use",
     ),
-    Idle(
-        ("volume export",),
-        ("steal",),
-        lambda v: v["refuse"] and not v["vhost_user"],
-        "with --refuse, which takes the volume from nobody",
-    ),
+)
+
+# Lists of KEY=VALUE in which a key has one value, by verb and parameter. Labels have their own
+# reader (curve_py/rules/labels.py).
+KEYED = frozenset(
+    {
+        ("bench run", "limit"),
+        ("host move", "addresses"),
+        ("metadata restore", "placement"),
+        ("metadata restore", "stripes"),
+    }
 )
 
 
 def idle_options(
-    verb: str, given: Sequence[Any], words: Sequence[str], values: Mapping[str, Any]
+    verb: str,
+    given: Sequence[Any],
+    words: Sequence[str],
+    texts: Mapping[str, Any],
+    values: Mapping[str, Any],
 ) -> Iterator[str]:
-    """`given` has Typer's parameter for each use of an option in the command line `words`."""
-    for option, count in Counter(each for each in given if each.opts[0][0] == "-").items():
+    """Yields a cause with its remedy for each fault.
+
+    `given` has Typer's parameter for each use of an option in the command line `words`. `texts`
+    has what was typed for each parameter, and `values` what Typer has made of it.
+    """
+    for option, count in Counter(given).items():
+        text = texts.get(option.name)
+        items = [text] if isinstance(text, str) else text if isinstance(text, list | tuple) else []
+        if (verb, option.name) in KEYED:
+            keys = Counter(each.partition("=")[0].strip() for each in set(items))
+            for key in (key for key in keys if keys[key] > 1):
+                yield f"'{key}' is given with several values. Give one of them."
+        if not option.opts[0].startswith("-"):
+            continue
         spellings = (*option.opts, *option.secondary_opts)
         flag = next((each for each in reversed(words) if each in spellings), option.opts[0])
         if option.is_flag:
             opposites = option.opts if flag in option.secondary_opts else option.secondary_opts
             if count > 1 and (lost := [each for each in opposites if each in words]):
-                yield f"{lost[0]} has no effect, because {flag} follows it."
+                yield f"{lost[0]} and {flag} exclude each other. Give one of them."
         elif count > 1 and not option.multiple:
-            yield f"{flag} is given {count} times. It takes one value, so only the last has effect."
+            yield f"{flag} is given {count} times, but takes one value. Give it once."
+        # An unset shell variable must not widen a filter or select a default.
+        if any(not each.strip() for each in items):
+            yield f"{flag} is empty. Give it a value, or leave it out."
         for row in IDLE:
             if verb in row.verbs and option.name in row.parameters and row.when(values):
-                yield f"{flag} has no effect {row.why}."
+                yield f"{flag} has no effect {row.why}. Leave it out."

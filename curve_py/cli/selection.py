@@ -7,11 +7,10 @@ from typing import Annotated, Protocol, TypeVar
 
 import typer
 
-from curve_py.cli.output import Output
 from curve_py.client import Cluster
 from curve_py.errors import NotFoundError
 from curve_py.records.pools import PoolInfo
-from curve_py.rules.labels import contradiction, holds, parse_conditions
+from curve_py.rules.labels import holds, parse_conditions
 
 PoolFilter = Annotated[str, typer.Option("--pool", help="List only those of this pool.")]
 LabelFilter = Annotated[
@@ -51,8 +50,6 @@ def selected(
     if pool:
         find_pool(cluster, pool)
     conditions = parse_conditions(labels or ())
-    if reason := contradiction(conditions):
-        Output().warn(reason)
     return [
         item
         for item in items

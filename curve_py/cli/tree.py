@@ -51,7 +51,8 @@ class _Group(typer.core.TyperGroup):
         if name in self.commands:
             return
         run = load(f"curve_py.cli.{self.verbs[name]}").run
-        self.commands[name] = command_of(name, run, is_local=name in self.local)
+        noun = "" if self.name == PROGRAM else self.name or ""
+        self.commands[name] = command_of(noun, name, run, is_local=name in self.local)
         completion.add_to(self.name or "", self.commands[name])
 
 
@@ -114,6 +115,11 @@ class _Root(_Group):
         "Access": ["key", "security"],
         "Finding faults": ["diagnostics", "node", "copyset", "scrub", "store", "bench"],
     }
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        if args[:1] == ["--version"] and args[1:] and not ctx.resilient_parsing:
+            ctx.fail("--version runs no command and takes no option. Give it alone.")
+        return super().parse_args(ctx, args)
 
 
 app = typer.Typer(

@@ -1,15 +1,16 @@
-"""Says in words how a value was read, where people could have meant something else. Pure."""
+"""Says in words how a value was read, where its one standard meaning may surprise. Pure.
+
+A value with two usual meanings, such as "1M" for a duration, is refused by its parser instead.
+"""
 
 from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import Sequence
 
 from curve_py.durations import duration_words, parse_duration
 from curve_py.errors import InvalidError
 from curve_py.rules.cron import cron_meaning
-from curve_py.rules.labels import condition_doubts, label_doubts
 from curve_py.sizes import format_size, parse_rate, parse_size
 from curve_py.types import SECTOR_BYTES
 
@@ -21,7 +22,6 @@ DURATIONS = _LONG_DURATIONS | {"every", "since", "duration", "timeout", "within"
 
 _DECIMAL = re.compile(r"[0-9.\s]([kmgtp]b|(kilo|mega|giga|tera)bytes?)", re.IGNORECASE)
 _BITS = re.compile(r"bit|bps")
-_MAYBE_BITS = re.compile(r"[kKMGT]b")
 
 
 def reading_of(parameter: str, text: str) -> str:
@@ -32,15 +32,6 @@ def reading_of(parameter: str, text: str) -> str:
     return ""
 
 
-def label_readings(verb: str, parameter: str, texts: Sequence[str]) -> list[str]:
-    """For a parameter with several values. `verb` is like "volume create"."""
-    if (verb, parameter) in (("volume create", "label"), ("volume label", "changes")):
-        return label_doubts(texts)
-    with contextlib.suppress(InvalidError):
-        return condition_doubts(texts) if parameter in ("label", "labels") else []
-    return []
-
-
 def _meaning(parameter: str, text: str) -> str:
     if parameter == "time_zone" and (zone := re.fullmatch(r"(?i)etc/gmt([+-])([1-9][0-9]?)", text)):
         return f"UTC{'-' if zone[1] == '+' else '+'}{zone[2]}; these names have the opposite sign"
@@ -48,7 +39,7 @@ def _meaning(parameter: str, text: str) -> str:
         return cron_meaning(text)
     if parameter in DURATIONS:
         words = duration_words(parse_duration(text))
-        if re.search(r"[0-9\s]M$" if parameter not in _LONG_DURATIONS else r"[0-9\s][mM]$", text):
+        if parameter in _LONG_DURATIONS and re.search(r"[0-9\s]m$", text):
             return f"{words}; write mo for months"
         return words if re.search(r"mo|y(ea)?r|[0-9\s]y", text.lower()) else ""
     if parameter in RATES:
@@ -56,8 +47,6 @@ def _meaning(parameter: str, text: str) -> str:
         words = f"{rate:,} bytes per second ({format_size(rate)}/s)"
         if _BITS.search(text):
             return words
-        if _MAYBE_BITS.search(text):
-            return f"{words}; write Mbit for bits"
         return words if _DECIMAL.search(text) or (text.isdigit() and 0 < rate < 2**20) else ""
     if parameter in SIZES:
         size_bytes = parse_size(text)

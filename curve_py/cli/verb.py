@@ -17,9 +17,10 @@ import typer.core
 import typer.main
 
 from curve_py.cli.idle_options import idle_options
-from curve_py.cli.options import DirOption, MetaserversOption, SecretOption
+from curve_py.cli.options import DirOption, MetaserversOption, SecretOption, YesOption
 from curve_py.cli.output import Output
-from curve_py.cli.typed_values import label_readings, reading_of
+from curve_py.cli.questions import QUESTIONS
+from curve_py.cli.typed_values import reading_of
 from curve_py.errors import CurveError
 from curve_py.sizes import refuse_increment
 
@@ -33,35 +34,35 @@ _Name = TypeVar("_Name", str, int)
 
 
 class Verb(typer.core.TyperCommand):
+    """Refuses a command line of which a part would have no effect, before anything has changed."""
+
+    title = ""  # like "volume create"
+
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         if self.name in _REPLACING and not ctx.resilient_parsing:
             for found in filter(None, map(_INCREMENT.fullmatch, args)):
                 refuse_increment(found[1])
+        words = args
         if any(each.name == "timeout" and "--wait" in each.opts for each in self.params):
             followed = zip(args, [*args[1:], ""], strict=False)
             args = [word for word, then in followed if word != "--wait" or _TIME.match(then)]
         left: list[str] = super().parse_args(ctx, list(args))
         if not ctx.resilient_parsing:
-            self._explain(ctx, args)
+            if "--wait" in words and ctx.params.get("no_wait"):
+                ctx.fail("--wait and --no-wait exclude each other. Give one of them.")
+            texts, _, given = self.make_parser(ctx).parse_args(list(args))
+            for fault in idle_options(self.title, given, args, texts, ctx.params):
+                ctx.fail(fault)
         return left
-
-    def _explain(self, ctx: Any, args: list[str]) -> None:
-        """These sentences are printed with --json too, because a script would go on unaware."""
-        noun = ctx.parent.info_name if ctx.parent and ctx.parent.parent else ""
-        verb = f"{noun} {self.name}".strip()
-        _, _, given = self.make_parser(ctx).parse_args(list(args))
-        sentences = list(idle_options(verb, given, args, ctx.params))
-        for name, value in ctx.params.items():
-            if isinstance(value, list | tuple):
-                sentences += label_readings(verb, name, value)
-        for sentence in sentences:
-            Output().warn(sentence)
 
     def invoke(self, ctx: Any) -> Any:
         output = Output(bool(ctx.params.get("json")))
         for name, value in ctx.params.items():
             if isinstance(value, str) and (reading := reading_of(name, value)):
                 output.note(reading)
+        if self.title in QUESTIONS:
+            yes, question = ctx.params.pop("yes"), QUESTIONS[self.title](ctx.params)
+            output.confirm(question, yes=yes or not question)
         return super().invoke(ctx)
 
 
@@ -100,24 +101,32 @@ def _other_cluster(metaservers: MetaserversOption = None, secret: SecretOption =
     """Only declares the two options."""
 
 
+def _asking(yes: YesOption = False) -> None:
+    """Only declares the option."""
+
+
 def _command(name: str, run: Callable[..., None], kind: type[Verb]) -> Any:
     verb = typer.Typer(add_completion=False, rich_markup_mode=None)
     verb.command(name, cls=kind)(run)
     return typer.main.get_command(verb)
 
 
-def command_of(name: str, run: Callable[..., None], *, is_local: bool) -> Any:
+def command_of(noun: str, name: str, run: Callable[..., None], *, is_local: bool) -> Any:
     """The command that calls `run`. Unless it is local, a verb with `dir` can reach any cluster.
 
     That cluster must run, as far as this machine knows, unless the option is AnyDirOption.
     """
     directory = inspect.signature(run, eval_str=True).parameters.get("dir")
     if is_local or directory is None:
-        return _command(name, run, Verb)
-    command = _command(name, run, _ClusterVerb)
-    command.wants_running = directory.annotation is DirOption
-    place = [each.name for each in command.params].index("dir") + 1
-    command.params[place:place] = _command(name, _other_cluster, Verb).params
+        command = _command(name, run, Verb)
+    else:
+        command = _command(name, run, _ClusterVerb)
+        command.wants_running = directory.annotation is DirOption
+        place = [each.name for each in command.params].index("dir") + 1
+        command.params[place:place] = _command(name, _other_cluster, Verb).params
+    command.title = f"{noun} {name}".strip()
+    if command.title in QUESTIONS:
+        command.params += _command(name, _asking, Verb).params
     return command
 
 

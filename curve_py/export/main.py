@@ -12,6 +12,7 @@ import threading
 from collections.abc import Sequence
 from pathlib import Path
 
+from curve_py.arguments import Parser
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, FencedError
 from curve_py.export.exporter import Exporter
@@ -27,7 +28,7 @@ _REFUSE_AFTER_SECONDS = 100.0  # less than the TimeoutStartSec of curve-export@.
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Runs the exporter and returns the exit code."""
-    parser = argparse.ArgumentParser(
+    parser = Parser(
         prog=EXPORTER_PROGRAM,
         description="Serves volumes over NBD, NVMe/TCP or vhost-user. `curve volume export` "
         "starts it.",
@@ -41,16 +42,20 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument(
         "--refuse-after",
         type=_seconds,
-        default=_REFUSE_AFTER_SECONDS,
         metavar="SECONDS",
         help="with --record: a guest's start fails once the cluster has not answered for so long",
     )
     given = parser.parse_args(arguments)
     if not (given.record or (given.dir and given.address)):
         parser.error("--dir and --address are required")
+    if given.record and (given.dir or given.address or given.metrics):
+        parser.error("--dir, --address and --metrics have no effect with --record")
+    if given.refuse_after is not None and not given.record:
+        parser.error("--refuse-after has no effect without --record")
     set_up_logging("exporter", "INFO")
     if given.record:
-        return _serve_vhost_user(given.record.resolve(), given.refuse_after)
+        seconds = _REFUSE_AFTER_SECONDS if given.refuse_after is None else given.refuse_after
+        return _serve_vhost_user(given.record.resolve(), seconds)
     directory = ClusterDirectory(given.dir)
     if given.address.startswith(VHOST_USER_PREFIX):
         return _serve_vhost_user(record_file(directory, given.address), None)

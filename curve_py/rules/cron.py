@@ -10,6 +10,8 @@ import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from curve_py.errors import InvalidError
+
 _SHORTHANDS = {
     "@hourly": "0 * * * *",
     "@daily": "0 0 * * *",
@@ -93,13 +95,25 @@ def cron_meaning(given: str) -> str:
     return ", and as ".join(filter(None, doubts))
 
 
+def check_days(given: str) -> None:
+    """Raises InvalidError for a line such as "0 2 1-7 * SUN". It seems to mean the first Sunday,
+    but cron runs it on the first seven days and on every Sunday.
+    """
+    fields = plain_fields(given)
+    if len(fields) == len(_FIELDS) and not any(fields[i].startswith("*") for i in (2, 4)):
+        days, weekdays = fields[2], fields[4]
+        raise InvalidError(
+            f"The cron line would run on the days that match either {days} or {weekdays}.",
+            "For that, use two policies. The first Sunday of each month is: 0 2 */31,1-7 * SUN",
+        )
+
+
 def _days_meaning(days: str, weekdays: str) -> str:
     if _STAR.fullmatch(days) or _STAR.fullmatch(weekdays):
         return ""
-    needs_both = days.startswith("*") or weekdays.startswith("*")
+    if not (days.startswith("*") or weekdays.startswith("*")):
+        return ""  # `check_days` refuses it
     meaning = f"the days that match both {days} and {weekdays}"
-    if not needs_both:
-        meaning = f"the days that match either {days} or {weekdays}"
-    if needs_both == any(map(_STAR.fullmatch, f"{days},{weekdays}".split(","))):
+    if any(map(_STAR.fullmatch, f"{days},{weekdays}".split(","))):
         return meaning
-    return f"{meaning} (a Kubernetes CronJob needs {'only one' if needs_both else 'both'} of them)"
+    return f"{meaning} (a Kubernetes CronJob needs only one of them)"

@@ -1,8 +1,8 @@
 """Labels (KEY=VALUE) and conditions on them (KEY=VALUE, KEY!=VALUE or KEY), as people write them.
 
 The metaservers' state machine selects the volumes of a policy with `holds`, so its meaning is a
-part of the log's format (R16). A doubtful spelling therefore keeps its meaning, and the functions
-that end in `doubts` explain it. Pure, any thread.
+part of the log's format (R16). A doubtful spelling is therefore refused when it is parsed, and one
+that an earlier release has stored keeps its meaning. Pure, any thread.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping
 from curve_py.errors import InvalidError
 from curve_py.types import ENCRYPTED_LABEL, LABELS_CHARACTERS_MAX, LABELS_MAX
 
-CONDITION_FORMS = "Write KEY=VALUE, KEY!=VALUE or KEY."
+_CONDITION_FORMS = "Write KEY=VALUE, KEY!=VALUE or KEY."
 _QUOTES = "\"'\u2018\u2019\u201c\u201d"
 _LIST_ITEM = re.compile(rf"[\w./-]+(=[^={_QUOTES}]*|-)")
 _FOREIGN = re.compile(r"!|[^=]*\s(not)?in\s*\(")
@@ -33,34 +33,23 @@ def split_labels(given: Iterable[str]) -> list[str]:
 
 
 def parse_labels(given: Iterable[str]) -> dict[str, str]:
-    """Raises InvalidError."""
-    labels = split_labels(given)
-    for text in labels:
-        if text.find("=") < 1:
+    """Raises InvalidError, also for a label that a condition with the same text would not find."""
+    labels: dict[str, str] = {}
+    for text in split_labels(given):
+        key, has_value, value = text.partition("=")
+        if not (key and has_value):
             raise InvalidError(f"'{text}' is not a label.", "Write it as KEY=VALUE.")
-    return dict(text.split("=", 1) for text in labels)
-
-
-def label_doubts(given: Iterable[str]) -> list[str]:
-    """Sentences on the labels, and removals (KEY-), that may not be read as they were meant."""
-    doubts, seen = [], dict[str, str]()
-    for text in given:
-        labels = split_labels([text])
-        if labels[1:]:
-            doubts.append(f"{text} is read as {len(labels)} labels.")
-        for label in labels:
-            key, has_value, value = label.partition("=")
-            key = key if has_value else key.removesuffix("-")
-            if (other := seen.setdefault(key, label)) != label:
-                seen[key], lost = (label, other) if has_value else (other, label)
-                doubts.append(f"{lost} has no effect, because {seen[key]} is given too.")
-            is_found = "," not in label and holds(label, {key: value}) and not key.endswith("!")
-            if has_value and (not is_found or _is_quoted(label) or _SPACED_LIST.search(label)):
-                doubts.append(
-                    f"{label} is read as the key {key!r} with the value {value!r}. For a label "
-                    "that --label selects, write KEY=VALUE without spaces, quotes or commas."
-                )
-    return doubts
+        is_found = "," not in text and holds(text, {key: value}) and not key.endswith("!")
+        if not is_found or _is_quoted(text) or _SPACED_LIST.search(text):
+            raise InvalidError(
+                f"{text} would be the key {key!r} with the value {value!r}.",
+                "Write each label as KEY=VALUE, without quotes, commas or spaces around the =.",
+            )
+        if labels.setdefault(key, value) != value:
+            raise InvalidError(
+                f"The label '{key}' is given with several values.", "Give one of them."
+            )
+    return labels
 
 
 def restored_labels(stored: Mapping[str, str], own: Mapping[str, str]) -> dict[str, str]:
@@ -83,16 +72,34 @@ def parse_conditions(given: str | Iterable[str] | Mapping[str, object]) -> list[
     """As with kubectl, commas also separate conditions. Raises InvalidError."""
     if isinstance(given, Mapping):  # YAML reads `backup: true` as a boolean
         given = [f"{k}={str(v).lower() if isinstance(v, bool) else v}" for k, v in given.items()]
-    texts = [given] if isinstance(given, str) else given
-    conditions = [each.strip() for text in texts for each in text.split(",")]
-    if not all(each.partition("=")[0].rstrip("!") for each in conditions):
-        raise InvalidError("A --label has no key.", CONDITION_FORMS)
+    conditions: list[str] = []
+    for text in [given] if isinstance(given, str) else given:
+        parts = [each.strip() for each in text.split(",")]
+        if not all(each.partition("=")[0].rstrip("!") for each in parts):
+            raise InvalidError("A --label has no key.", _CONDITION_FORMS)
+        _check_plain(text, parts)
+        conditions += parts
+    if reason := contradiction(conditions):
+        raise InvalidError(reason)
     return conditions
 
 
-def is_foreign(condition: str) -> bool:
-    """Whether it has a form of kubectl's that Curve lacks: "!KEY" or "KEY in (A)"."""
-    return bool(_FOREIGN.match(condition))
+def _check_plain(text: str, conditions: list[str]) -> None:
+    """Refuses a text that would select other volumes than it seems to."""
+    shown = f"{text!r:.80}"
+    if any(map(_FOREIGN.match, conditions)):  # kubectl's "!KEY" and "KEY in (A)"
+        raise InvalidError(f"{shown} is not a condition on a label.", _CONDITION_FORMS)
+    if _is_quoted(text):
+        raise InvalidError(f"The quotes in {shown} would be a part of the label.", "Omit them.")
+    if any(map(_SPACED_LIST.search, conditions)):
+        raise InvalidError(f"{shown} would be one condition.", "Separate conditions with commas.")
+    if re.search(r"[*?|]", text):
+        raise InvalidError(f"{shown} is a pattern, which no condition can be.", _CONDITION_FORMS)
+    if "=" in conditions[0] and (keys := [each for each in conditions if "=" not in each]):
+        raise InvalidError(
+            f"In {shown}, {keys[0]!r:.80} would be the key of another label, not a second value.",
+            "Write such a key first. For several values, give the volumes a common label.",
+        )
 
 
 def contradiction(conditions: Iterable[str]) -> str:
@@ -109,27 +116,6 @@ def contradiction(conditions: Iterable[str]) -> str:
                     "hold. Select each value separately, or give the volumes a common label."
                 )
     return ""
-
-
-def condition_doubts(given: Iterable[str]) -> list[str]:
-    """Sentences on the conditions that may not be read as they were meant. Raises InvalidError."""
-    doubts = []
-    for text in given:
-        conditions = parse_conditions(text)
-        if any(map(is_foreign, conditions)):
-            doubts.append(f"{text} is read as the key of a label. {CONDITION_FORMS}")
-        elif _is_quoted(text):
-            doubts.append(f"The quotes in {text} are read as a part of the label. Leave them out.")
-        elif any(map(_SPACED_LIST.search, conditions)):
-            doubts.append(f"{text} is read as one condition. Separate conditions with commas.")
-        elif re.search(r"[*?|]", text):
-            doubts.append(f"{text} is read as it stands, because conditions have no patterns.")
-        elif "=" in conditions[0] and (keys := [each for each in conditions if "=" not in each]):
-            doubts.append(
-                f"In {text}, '{keys[0]}' is read as the key of another label, not as a second "
-                "value. For several values, give the volumes a common label."
-            )
-    return doubts
 
 
 def _is_quoted(text: str) -> bool:

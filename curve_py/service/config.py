@@ -34,6 +34,7 @@ from pydantic_settings import (
 )
 
 from curve_py.addresses import numeric_address, parse_address, parse_addresses
+from curve_py.arguments import Parser, unique_keys
 from curve_py.errors import ConfigError, CurveError
 from curve_py.sizes import parse_rate, parse_sector_size, parse_size
 from curve_py.types import ENV_PREFIX, uuid_bytes
@@ -95,8 +96,8 @@ class _Environment(EnvSettingsSource):
         if _is_list_of_words(field.annotation):
             return value
         try:
-            return json.loads(value)
-        except ValueError as error:
+            return json.loads(value, object_pairs_hook=for_pydantic(unique_keys))
+        except (ValueError, RecursionError) as error:
             raise ConfigError(
                 f"{ENV_PREFIX}{field_name.upper()} in the environment is not JSON: {error}.",
                 "Write it as JSON, or set the key in the configuration file.",
@@ -177,7 +178,7 @@ def load_settings(
     epilog: str | None = None,
 ) -> Settings:
     """The settings of a service from its command line. Raises ConfigError; --help exits."""
-    parser = argparse.ArgumentParser(
+    parser = Parser(
         prog=program,
         description=about,
         epilog=epilog,

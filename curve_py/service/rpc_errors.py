@@ -6,6 +6,7 @@ Owns: the mapping of ErrorKind to curve.v1.ErrorCode and to gRPC status codes, b
 
 from __future__ import annotations
 
+import re
 from itertools import takewhile
 from typing import Any, NoReturn
 
@@ -18,6 +19,7 @@ from curve_py.errors import (
     CurveTimeoutError,
     ErrorKind,
     InternalError,
+    InvalidError,
     NotLeaderError,
     UnauthenticatedError,
     UnavailableError,
@@ -28,6 +30,9 @@ from curve_py.host_errors import connect_remedy
 from curve_py.proto import common_pb2 as pb
 
 KEY_ERROR = "curve-error-bin"
+# gRPC replaces trailers of more than 8 KiB by RESOURCE_EXHAUSTED, which a client would retry.
+_MESSAGE_BYTES_MAX = 2000
+_TOO_LARGE = re.compile("(CLIENT: Sent|SERVER: Received) message larger than max")
 _CERTIFICATE_FAILURES = ("CERTIFICATE_VERIFY_FAILED", "Hostname Verification Check failed")
 
 _CODES: dict[ErrorKind, tuple[pb.ErrorCode, grpc.StatusCode]] = {
@@ -65,13 +70,22 @@ async def abort(context: Any, error: CurveError, *trailers: tuple[str, str]) -> 
     code, status = _CODES[error.kind]
     detail = pb.ErrorDetail(
         code=code,
-        message=error.message,
-        remedy=error.remedy,
+        message=_shortened(error.message, _MESSAGE_BYTES_MAX),
+        remedy=_shortened(error.remedy, _MESSAGE_BYTES_MAX // 2),
         leader_address=getattr(error, "leader_address", ""),
         retry_after_ms=50 if error.kind is ErrorKind.BUSY else 0,
     )
-    await context.abort(status, error.message, ((KEY_ERROR, detail.SerializeToString()), *trailers))
+    text = _shortened(error.message, _MESSAGE_BYTES_MAX // 2)
+    await context.abort(status, text, ((KEY_ERROR, detail.SerializeToString()), *trailers))
     raise AssertionError("abort returned")
+
+
+def _shortened(text: str, size_bytes: int) -> str:
+    """Cuts the middle out, where a message quotes the request."""
+    if len(encoded := text.encode()) <= size_bytes:
+        return text
+    half = size_bytes // 2
+    return (encoded[:half] + b"..." + encoded[-half:]).decode(errors="ignore")
 
 
 def is_certificate_failure(error: grpc.RpcError) -> bool:
@@ -120,6 +134,8 @@ def from_rpc_error(error: grpc.RpcError, address: str) -> CurveError:
             return CurveTimeoutError(f"{address} did not answer in time.")
         case grpc.StatusCode.UNAUTHENTICATED:
             return UnauthenticatedError(f"{address} refused the request: {text}.")
+        case grpc.StatusCode.RESOURCE_EXHAUSTED if _TOO_LARGE.match(text):
+            return InvalidError(f"The request is too large: {text}.", "Shorten its names or lists.")
         case grpc.StatusCode.RESOURCE_EXHAUSTED:
             return BusyError(f"{address} is busy: {text}.")
         case grpc.StatusCode.UNIMPLEMENTED:

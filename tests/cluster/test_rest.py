@@ -262,17 +262,6 @@ def back_up(cluster, api, snapshot, url, **more):
     assert api(f"GET /tasks/{task_id}") in api("GET /tasks")["transfers"]
 
 
-def test_what_a_route_does_not_read_is_named(api):
-    assert "Warning" not in api.send("GET /volumes?limit=1").headers
-    answer = api.send("GET /volumes?lable%0A=a&limit=1&limit=2", {"pool": "fast"})
-    assert answer.is_success
-    assert answer.headers.get_list("Warning") == [
-        '299 - "This route reads no body."',
-        "299 - \"This route has no parameter 'lable%0A'.\"",
-        "299 - \"Only the last value of 'limit' has effect.\"",
-    ]
-
-
 def test_backup_and_restore(cluster, api, tmp_path):
     url, data = (tmp_path / "backups").as_uri(), b"kept" * 1024
     cluster.curve("volume", "create", "kept", "1MiB", "--label", "tier=gold,csi.source=a")

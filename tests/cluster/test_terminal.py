@@ -131,7 +131,13 @@ def test_rollback_and_purge_ask_on_a_terminal(cluster, curve, on_terminal):
     press("\ny\nno\n")
     assert "Nothing was changed" in curve("snapshot rollback asked@1", 1)
     assert "[y/N]" in curve("snapshot rollback asked@1")
+    press("n\n")
+    assert "Delete asked@1 for good?" in curve("snapshot delete asked@1", 1)
+    assert "[y/N]" not in curve("snapshot delete asked@1 --yes")
     curve("volume delete asked")
+    press("no\n")
+    assert "all its volumes?" in curve("down --delete", 1)
+    press("no\n")
     curve("trash purge asked", 1)
     assert "[y/N]" not in curve("trash purge asked --yes")
 

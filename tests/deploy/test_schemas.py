@@ -15,6 +15,8 @@ from harness.paths import ROOT
 from jsonschema import Draft202012Validator
 from referencing import Registry, Resource
 
+from csi_driver.operator.main import _parser as operator_parser
+
 SCHEMAS = importlib.resources.files("kubernetes_validate") / "kubernetes-json-schema"
 EXAMPLES = sorted((ROOT / "deploy/examples").glob("*.yaml"))
 # Each word is an argument of --set, whose numbers have another type than those of a values file.
@@ -111,3 +113,20 @@ def test_an_unknown_field_is_an_error(version):
     operator["spec"]["template"]["spec"]["containers"][0]["arguments"] = []
     [error] = errors(version, [operator])
     assert "'arguments' was unexpected" in error
+
+
+@pytest.mark.parametrize("shape", SHAPES)
+def test_the_operator_accepts_the_command_lines_of_a_shape(shape):
+    done = template({}, flags=[f"--set={word}" for word in SHAPES[shape].split()])
+    specs = (
+        each.get("spec", {}).get("template", {}).get("spec") for each in manifests(done.stdout)
+    )
+    lines = [
+        [*each["command"][1:], *each.get("args", ())]
+        for spec in filter(None, specs)
+        for each in (*spec.get("initContainers", ()), *spec["containers"])
+        if each.get("command", [""])[0] == "curve-operator"
+    ]
+    assert lines
+    for words in lines:
+        operator_parser().parse_args(words)

@@ -71,7 +71,8 @@ class RunningCluster:
         )
 
     def up(self, *arguments: str) -> dict[str, Any]:
-        return self.curve("up", "--store-size", self.store_size, *arguments)
+        has_size = any(str(each).startswith("--store-size") for each in arguments)
+        return self.curve("up", *["--store-size", self.store_size] * (not has_size), *arguments)
 
     # --- Starting and stopping in the test's process ----------------------------------------------
 

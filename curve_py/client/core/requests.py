@@ -8,7 +8,7 @@ from curve_py.client.core.calls import Operation, Rpc, feature_call
 from curve_py.errors import ForbiddenError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.volumes import VolumeInfo, volume_info
-from curve_py.types import SMALL_SECTOR_BYTES
+from curve_py.types import CHUNK_BYTES, SMALL_SECTOR_BYTES
 
 SMALL_SECTORS = "sectors of 512 bytes"  # the feature's name in error messages
 
@@ -22,6 +22,11 @@ def check_positive(what: str, number: int) -> None:
 def check_stripes(stripe_unit_bytes: int, stripe_count: int) -> None:
     check_positive("The stripe count", stripe_count)
     check_positive("The stripe unit", stripe_unit_bytes)
+    if stripe_count == 1 and stripe_unit_bytes != CHUNK_BYTES:
+        raise InvalidError(
+            "A stripe unit has no effect without a stripe count above 1.",
+            "Give a stripe count, or leave the unit out.",
+        )
 
 
 def check_sectors_known(sector_bytes: int) -> Operation[None]:

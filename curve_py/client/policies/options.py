@@ -11,6 +11,7 @@ from curve_py.durations import parse_duration
 from curve_py.errors import InvalidError
 from curve_py.lists import split_list
 from curve_py.proto import policy_pb2 as pb
+from curve_py.rules.cron import check_days
 from curve_py.rules.labels import parse_conditions
 from curve_py.sizes import parse_rate
 
@@ -47,6 +48,7 @@ def request_of(name: str, options: PolicyOptions, exists: bool | None) -> pb.Set
     at, cron, every = options.get("at"), options.get("cron"), options.get("every")
     if bool(at) + bool(cron) + (every not in (None, "")) > 1:
         raise InvalidError("--at, --cron and --every exclude each other.", "Give one.")
+    check_days(cron or "")
     for count in (options.get("keep"), options.get("keep_backups")):
         if count is not None and not 1 <= count < 2**32:
             raise InvalidError(f"A policy cannot keep {count} copies.", "Give a number like 7.")

@@ -18,7 +18,7 @@ from metaserver.api.rest.errors import Failure, handle_error
 from metaserver.api.rest.permissions import check_route
 from metaserver.domain.command import feature_modules
 from metaserver.entrypoints.rest.guard import Guard
-from metaserver.entrypoints.rest.unread import operations_of, warn_of_unread
+from metaserver.entrypoints.rest.unread import operations_of, refuse_unread
 
 _DASHBOARD = Path(__file__).parents[1] / "dashboard"
 # It only declares the token in the OpenAPI document. Guard checks it, before any body is read.
@@ -47,7 +47,7 @@ def build_api(backend: Backend) -> FastAPI:
         app.include_router(
             module.router,
             prefix="/api/v1",
-            dependencies=[Depends(_BEARER), Depends(check_route), Depends(warn_of_unread)],
+            dependencies=[Depends(_BEARER), Depends(check_route), Depends(refuse_unread)],
             responses={"4XX": {"model": Failure}, "5XX": {"model": Failure}},
         )
     files = StaticFiles(directory=_DASHBOARD, check_dir=False)

@@ -1,17 +1,19 @@
-"""Names, in the header `Warning`, the parts of a request that its route does not read.
+"""Refuses a request of which its route would not read a part, before the route runs.
 
-Released routes accept such requests, so they are not refused. Thread: the asyncio loop.
+The OpenAPI document says what each route reads, so a new route needs nothing here. `shapes.Body`
+refuses unknown fields. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
 
-from collections import Counter
+import contextlib
+import json
 from typing import Any
-from urllib.parse import quote
 
-from fastapi import Request, Response
+from fastapi import Request
 
-_WARNINGS_MAX = 8
+from curve_py.arguments import unique_keys
+from curve_py.errors import InvalidError
 
 
 def operations_of(document: dict[str, Any]) -> dict[str, Any]:
@@ -21,15 +23,27 @@ def operations_of(document: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-async def warn_of_unread(request: Request, response: Response) -> None:
-    has_body = request.headers.get("content-length", "0") != "0"
-    operation = request.app.state.operations.get(request.scope["route"].name, {})
-    known = {e["name"]: e["schema"] for e in operation.get("parameters", ()) if e["in"] == "query"}
-    texts = ["This route reads no body."] * (has_body and "requestBody" not in operation)
-    for name, count in Counter(name for name, _ in request.query_params.multi_items()).items():
+async def refuse_unread(request: Request) -> None:
+    """Raises InvalidError."""
+    operation = request.app.state.operations[request.scope["route"].name]
+    parameters = operation.get("parameters", ())
+    known = [each["name"] for each in parameters if each["in"] == "query"]
+    for name in request.query_params:
         if name not in known:
-            texts.append(f"This route has no parameter '{quote(name[:64])}'.")
-        elif count > 1 and known[name].get("type") != "array":
-            texts.append(f"Only the last value of '{name}' has effect.")
-    for text in texts[:_WARNINGS_MAX]:
-        response.headers.append("Warning", f'299 - "{text}"')
+            remedy = f"It has: {', '.join(known)}." if known else "Leave the query out."
+            raise InvalidError(f"This route has no parameter {name!a:.80}.", remedy)
+    for each in parameters:
+        place = request.headers if each["in"] == "header" else request.query_params
+        if len(place.getlist(each["name"])) > 1 and not _is_list(each["schema"]):
+            raise InvalidError(f"'{each['name']}' takes one value.", "Give it once.")
+    body = await request.body()
+    if "requestBody" in operation:
+        with contextlib.suppress(ValueError, RecursionError):  # FastAPI says what is wrong with it
+            json.loads(body, object_pairs_hook=unique_keys)
+    elif body.strip() not in (b"", b"{}"):
+        remedy = f"It has these query parameters: {', '.join(known)}." if known else "Leave it out."
+        raise InvalidError("This route reads no body.", remedy)
+
+
+def _is_list(schema: dict[str, Any]) -> bool:
+    return any(each.get("type") == "array" for each in schema.get("anyOf", [schema]))

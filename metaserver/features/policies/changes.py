@@ -13,7 +13,7 @@ from curve_py import clock
 from curve_py.errors import ConflictError, ExistsError, InvalidError, NotFoundError
 from curve_py.proto import policy_pb2 as pb
 from curve_py.proto.transfer_pb2 import Deletions
-from curve_py.rules.labels import CONDITION_FORMS, is_foreign, parse_conditions
+from curve_py.rules.labels import parse_conditions
 from curve_py.types import EVERY_SECONDS_MAX, NAME_CHARACTERS_MAX, POLICY_KEEP_DEFAULT
 from metaserver.domain.key_scope import is_revoked
 from metaserver.domain.policies import selects
@@ -111,8 +111,6 @@ def _selector(state: MetaState, given: pb.PolicySelector, before: Policy) -> Sel
             remedy = "Give its whole name, as `kubectl get namespaces` shows it."
             raise InvalidError(f"{name!r:.80} is not a Kubernetes namespace.", remedy)
     labels = parse_conditions(given.labels)
-    if odd := next(filter(is_foreign, labels), ""):
-        raise InvalidError(f"{odd!r:.80} is not a condition on a label.", CONDITION_FORMS)
     return Selector(*(tuple(sorted(set(each))) for each in (given.pools, given.namespaces, labels)))
 
 

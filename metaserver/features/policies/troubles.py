@@ -10,7 +10,6 @@ from typing import NamedTuple
 
 from curve_py import clock
 from curve_py.proto import policy_pb2 as pb
-from curve_py.rules.labels import condition_doubts, contradiction
 from metaserver.domain import schedules
 from metaserver.domain.key_scope import is_revoked
 from metaserver.domain.policies import is_stopped
@@ -138,10 +137,8 @@ def _own_troubles(state: MetaState, policy: Policy, *, is_empty: bool) -> Iterat
         yield Trouble("late", "Its run has not begun.")
     # A policy may precede its volumes, but a run for none of the present ones suggests a typo.
     is_narrow = any((policy.selector.pools, policy.selector.namespaces, policy.selector.labels))
-    if is_empty and (reason := contradiction(policy.selector.labels)):
-        yield Trouble("empty", reason)
-    elif is_empty and is_narrow and policy.runs.serial and state.plain_volume_count:
-        yield Trouble("empty", " ".join(condition_doubts(policy.selector.labels)[:1]))
+    if is_empty and is_narrow and policy.runs.serial and state.plain_volume_count:
+        yield Trouble("empty", "")
 
 
 async def all_troubles(state: MetaState, workers: Workers) -> list[pb.PolicyTrouble]:

@@ -255,12 +255,12 @@ def test_a_lock_that_cannot_be_opened_is_named(tmp_path: Path) -> None:
 
 
 def test_settings(tmp_path: Path) -> None:
-    options = ["--secret-file", "s", "--directory", str(tmp_path), "--metaservers", "a:1"]
-    settings = load_settings(AgentSettings, "curve-agent", "", options)
+    options = ["--secret-file", "s", "--metaservers", "a:1", "--directory"]
+    settings = load_settings(AgentSettings, "curve-agent", "", [*options, str(tmp_path)])
     assert settings.control_socket == tmp_path / "agent.sock"
     assert settings.node_id
     with pytest.raises(ConfigError, match="longer than 107 bytes"):
-        load_settings(AgentSettings, "curve-agent", "", [*options, "--directory", "/" + "x" * 110])
+        load_settings(AgentSettings, "curve-agent", "", [*options, "/" + "x" * 110])
 
 
 def test_what_memory_may_not_be_locked_or_spared_is_said() -> None:

@@ -101,14 +101,10 @@ def test_ordinary_spellings():
     [
         ("size", "10GB", "10,000,000,000 bytes (9.31 GiB)"),
         ("size", "10G", ""),
-        ("rate", "100Mb/s", "write Mbit for bits"),
         ("bandwidth", "100", "100 bytes per second"),
-        ("every", "1M", "1 minute; write mo for months"),
         ("every", "15m", ""),
         ("cron", "0 2 */2 * MON", "both */2 and MON (a Kubernetes CronJob needs only one"),
         ("cron", "0 2 1 * ?/2", "both 1 and */2 (a Kubernetes CronJob needs only one"),
-        ("cron", "0 2 1,* * MON", "either 1,* or MON (a Kubernetes CronJob needs both"),
-        ("cron", "0 2 1-7 * MON", "either 1-7 or MON."),
         ("cron", "0 2 * * MON/2", "including Sunday"),
         ("cron", "0 2-2/4 * * *", "2/4, which goes on"),
         ("cron", "0 2 */2 * ?", ""),
@@ -123,6 +119,12 @@ def test_a_value_with_two_meanings_is_said_in_words(parameter, text, said):
     reading = typed_values.reading_of(parameter, text)
     assert said in reading
     assert bool(reading) == bool(said)
+
+
+@pytest.mark.parametrize(("parse", "text"), [(parse_rate, "100Mb/s"), (parse_duration, "1M")])
+def test_a_value_with_two_usual_meanings_is_refused(parse, text):
+    with pytest.raises(InvalidError, match="could mean"):
+        parse(text)
 
 
 @pytest.mark.parametrize("line", ["pool update --replicas +1", "volume qos v --iops=+500"])

@@ -1,4 +1,4 @@
-"""Labels, selectors and keys are read alike everywhere, and an option without effect is named."""
+"""Labels, selectors and keys are read alike everywhere, and an option without effect is refused."""
 
 import base64
 import itertools
@@ -12,15 +12,16 @@ from csi_driver.operator.security import secret_items
 from csi_driver.request.backup_parameters import credentials_of
 from curve_py import nvme
 from curve_py.backup.keys import new_key, parse_key
-from curve_py.cli.idle_options import IDLE
+from curve_py.cli.idle_options import IDLE, KEYED
+from curve_py.cli.questions import QUESTIONS
 from curve_py.cli.tree import app
 from curve_py.cli.typed_values import reading_of
 from curve_py.client.policies.options import request_of
+from curve_py.errors import InvalidError
 from curve_py.rules.labels import (
-    condition_doubts,
     contradiction,
     holds,
-    label_doubts,
+    parse_conditions,
     parse_labels,
     restored_labels,
 )
@@ -29,21 +30,24 @@ from curve_py.types import LABELS_MAX
 ROOT = typer.main.get_command(app)
 
 
-def said_about(line, capsys):
+def refusal_of(line):
     """Parses the command line, and runs nothing."""
     words, command = line.split(), ROOT
     context = typer.Context(ROOT, info_name="curve")
     while hasattr(command := command.get_command(context, name := words.pop(0)), "list_commands"):
         context = typer.Context(command, context, name)
-    command.make_context(name, words, context)
-    return capsys.readouterr().err
+    try:
+        command.make_context(name, words, context)
+    except typer.TyperException as error:
+        return error.format_message()
+    return ""
 
 
 @pytest.mark.parametrize(
     ("line", "said"),
     [
         ("volume create v 1G --pool a --pool=b --json", "--pool is given 2 times"),
-        ("backup create v@s --to r --wait --no-wait", "--wait has no effect, because --no-wait"),
+        ("backup create v@s --to r --wait --no-wait", "--wait and --no-wait exclude"),
         ("backup create v@s --to r --full --full", ""),
         ("backup restore v@s --output f --no-wait", "--no-wait has no effect with --output"),
         ("backup restore v@s --output f", ""),
@@ -57,6 +61,7 @@ def said_about(line, capsys):
         ("gateway export v --timeout 5 --no-wait", "--timeout has no effect"),
         ("gateway move v --timeout 5 --no-wait", "--timeout has no effect"),
         ("gateway move v --no-wait", ""),
+        ("gateway move v --wait --no-wait", "--wait and --no-wait exclude"),
         ("init --size 1G", "--size has no effect"),
         ("join token --size 1G", "--size has no effect"),
         ("join /disk --size 1G", ""),
@@ -68,63 +73,75 @@ def said_about(line, capsys):
         ("volume attach v@s --shared", "--shared has no effect"),
         ("volume export v@s --shared", "--shared has no effect"),
         ("volume publish v@s --node n --shared", "--shared has no effect"),
-        ("share create s 1G --stripe-unit 64KiB", "--stripe-unit has no effect"),
-        ("volume create v 1G --stripe-unit 64KiB --stripe-count 4", ""),
-        (
-            "volume create v 1G --encrypted --label encryption=no",
-            "--label has no effect on",
-        ),
         ("volume detach v --attachment 1 --force", "--force has no effect"),
-        ("volume export v --nbd a --steal --refuse", "--steal has no effect"),
-        ("volume create v 1G --label a=1 --label b=", ""),
-        ("volume create v 1G --label a=1,b=2", "is read as 2 labels"),
-        ("volume create v 1G --label a=1 --label a=2", "a=1 has no effect, because a=2"),
-        ("volume label v a=1 a-", "a- has no effect, because a=1"),
-        ("volume label v a=1,2", "with the value '1,2'"),
-        ("volume label v a==1", "with the value '=1'"),
-        ("volume label v a!=1", "as the key 'a!'"),
-        ('volume label v a="1"', "without spaces, quotes"),
-        ("volume list -l a=1,2", "'2' is read as the key of another label"),
-        ("volume list -l a=1,b!=2 -l c", ""),
-        ("volume list -l a=g*", "conditions have no patterns"),
-        ("trash list -l !a", "is read as the key of a label"),
-        ('policy create p -l a!="no"', "The quotes"),
+        ("bench run --list --runs 2", "--runs has no effect"),
+        ("pool update --quota 1T --accept-risk", "--accept-risk has no effect"),
+        ("pool update --replicas 2 --accept-risk", ""),
+        ("host move a=b a=c", "'a' is given with several values"),
+        ("host move a=b a=b c=d", ""),
+        ("metadata restore --placement 1=2 --placement 1=3", "'1' is given with several values"),
+        ("volume list -l a!=1 -l a!=2", ""),
     ],
 )
-def test_a_command_says_what_it_does_not_take_as_meant(line, said, capsys):
-    error = said_about(line, capsys)
-    assert said in error
-    assert len(error.splitlines()) == bool(said)
+def test_a_command_refuses_what_it_would_not_obey(line, said):
+    refusal = refusal_of(line)
+    assert said in refusal
+    assert bool(refusal) == bool(said)
 
 
-def test_each_idle_option_exists():
-    for row in IDLE:
-        for verb in row.verbs:
-            command = ROOT
-            for word in verb.split():
-                command = command.get_command(None, word)
-            assert set(row.parameters) <= {each.name for each in command.params}, verb
-
-
-def test_the_operator_names_a_repeated_option(capsys):
-    with pytest.raises(SystemExit):
-        operator_main(["move-in", "--timeout", "10m", "--size", "1G", "--size", "2G"])
-    error = capsys.readouterr().err
-    assert error.count("has no effect") == error.count("An earlier --size") == 1
-    assert "required: NAMESPACE/CLAIM" in error
+def test_each_declared_verb_and_option_exists():
+    rows = [(verb, row.parameters) for row in IDLE for verb in row.verbs]
+    rows += [(verb, [name]) for verb, name in KEYED] + [(verb, ["yes"]) for verb in QUESTIONS]
+    for verb, parameters in rows:
+        command = ROOT
+        for word in verb.split():
+            command = command.get_command(None, word)
+        assert set(parameters) <= {each.name for each in command.params}, verb
 
 
 @pytest.mark.parametrize(
-    ("text", "labels"),
+    ("parse", "texts", "said"),
     [
-        ("env=prod, tier=db", {"env": "prod", "tier": "db"}),
-        ("owners=ann,bob", {"owners": "ann,bob"}),
-        ("dn=cn=a,ou=b", {"dn": "cn=a,ou=b"}),
-        ('note="a,b=c"', {"note": '"a,b=c"'}),
+        (parse_labels, ["a=1", "a=2"], "several values"),
+        (parse_labels, ["a=1,a=2"], "several values"),
+        (parse_labels, ["a=1,2"], "the value '1,2'"),
+        (parse_labels, ["a==1"], "the value '=1'"),
+        (parse_labels, ["a!=1"], "the key 'a!'"),
+        (parse_labels, ['a="1"'], "without quotes"),
+        (parse_labels, ["tier=gold env=prod"], "the value 'gold env=prod'"),
+        (parse_conditions, ["a=1,2"], "'2' would be the key of another label"),
+        (parse_conditions, ["a=g*"], "is a pattern"),
+        (parse_conditions, ["!a"], "not a condition"),
+        (parse_conditions, ['a!="no"'], "The quotes"),
+        (parse_conditions, ["tier!=gold env=prod"], "one condition"),
+        (parse_conditions, ["a=1", "a=2"], "No volume can meet both"),
     ],
 )
-def test_only_a_list_of_labels_is_split(text, labels):
-    assert parse_labels([text]) == labels
+def test_a_doubtful_label_or_condition_is_refused(parse, texts, said):
+    with pytest.raises(InvalidError) as refusal:
+        parse(texts)
+    assert said in str(refusal.value)
+
+
+def test_plain_labels_and_conditions_pass():
+    labels = parse_labels(["env=prod, tier=db", "env=prod", "b=", "owner=Ada King"])
+    assert labels == {"env": "prod", "tier": "db", "b": "", "owner": "Ada King"}
+    texts = ["c,a=1", "b!=2", "owner=Ada King, d=1"]
+    assert parse_conditions(texts) == ["c", "a=1", "b!=2", "owner=Ada King", "d=1"]
+
+
+def test_a_cron_line_with_two_kinds_of_days_is_refused():
+    with pytest.raises(InvalidError, match="either 1-7 or SUN") as refusal:
+        request_of("p", {"cron": "0 2 1-7 * SUN"}, None)
+    advised = refusal.value.remedy.rpartition(": ")[2]
+    for line in (advised, "0 2 1-7 * ?", "0 2 * * SUN", "@weekly"):
+        assert request_of("p", {"cron": line}, None).cron == line
+
+
+def test_the_operator_refuses_a_repeated_option(capsys):
+    with pytest.raises(SystemExit):
+        operator_main(["move-in", "a/b", "--timeout", "10m", "--size", "1G", "--size", "2G"])
+    assert "--size is given several times" in capsys.readouterr().err
 
 
 def test_a_contradiction_is_found_exactly_where_no_labels_match():
@@ -170,9 +187,3 @@ def test_a_byte_order_mark_in_a_request_is_no_part_of_a_key():
     assert (found.access_key_id, found.secret_access_key) == ("a", "b")
     host_key = "DHHC-1:00:" + base64.b64encode(nvme._with_checksum(bytes(32))).decode() + ":"
     assert nvme.parse_key(f"\ufeff# host a\r\n{host_key}\r\n") == host_key
-
-
-def test_labels_that_spaces_separate_are_explained():
-    assert "the value 'gold env=prod'" in label_doubts(["tier=gold env=prod"])[0]
-    assert "as one condition" in condition_doubts(["tier!=gold env=prod"])[0]
-    assert not label_doubts(["owner=Ada King"]) + condition_doubts(["owner=Ada King, tier=db"])

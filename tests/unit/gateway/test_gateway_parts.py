@@ -12,7 +12,9 @@ from curve_py.service.config import load_settings
 
 
 def settings(*flags):
-    given = ["--metaservers=127.0.0.1:1", "--secret-file=s", "--nvme-listen=127.0.0.1:4420", *flags]
+    given = ["--metaservers=127.0.0.1:1", "--secret-file=s", *flags]
+    if not any(flag.startswith("--nvme-listen") for flag in flags):
+        given.append("--nvme-listen=127.0.0.1:4420")
     return load_settings(GatewaySettings, "curve-gateway", "", given)
 
 

@@ -158,11 +158,11 @@ async def test_a_run_that_a_wrong_clock_has_planned_is_planned_again(leader, mon
     assert leader.state.policies["p"].runs.serial > serial
 
 
-async def test_only_a_selector_that_nothing_can_meet_is_reported_before_its_first_run(leader):
+async def test_a_selector_may_precede_its_volumes_unless_nothing_can_meet_it(leader):
     await leader.put(labels="env=prod,tier=db", **NIGHTLY)
     assert await leader.findings() == []
-    await leader.put(labels="env=prod,env=stage")
-    assert await leader.findings() == ["policy_empty"]
+    with pytest.raises(InvalidError, match="No volume can meet both"):
+        await leader.put(labels="env=prod,env=stage")
 
 
 async def test_leaving_a_policy_deletes_nothing(leader):
