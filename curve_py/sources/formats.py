@@ -14,6 +14,7 @@ FORMATS = ("raw", "qcow2", "vmdk", "vhdx", "vhd", "vdi")
 FORMAT_WORDS = f"{', '.join(FORMATS[:-1])} or {FORMATS[-1]}"
 HEAD_BYTES = 512
 CONVERT = "Convert it with `qemu-img convert -O qcow2 IMAGE NEW`"
+JOIN = "Join all parts in their order with cat"
 
 _IMAGES = {
     "qcow2": rb"QFI\xfb",
@@ -30,8 +31,19 @@ _COMPRESSIONS = {
     "bzip2": rb"BZh[1-9]1AY&SY",
 }
 _UNPACK, _NAME_IT = "Unpack it first", "Name the image itself"
+_FROM_DESCRIPTOR = f"{CONVERT}, where IMAGE is the small .vmdk file that describes the disk"
+_RESTORE = "Restore it to a file with the program that wrote it"
 _OTHERS = (
-    (rb"COWD|# Disk DescriptorFile", "a VMDK image that needs other files", CONVERT),
+    (rb"# Disk DescriptorFile", "a VMDK image that needs other files", CONVERT),
+    (
+        rb"COWD|\xbe\xba\xfe\xca\x00{4}",
+        "the delta of an ESXi snapshot, which needs its parent disk",
+        _FROM_DESCRIPTOR,
+    ),
+    (rb"rbd (diff|image) v[12]\n", "a stream of `rbd export` or `rbd export-diff`", _RESTORE),
+    (rb"btrfs-stream\x00|\x00{8}\xac\xcb\xba\xf5\x02\x00{3}", "a Btrfs or ZFS stream", _RESTORE),
+    (rb"partclone-image|\x00ntfsclone-image", "an image of partclone or ntfsclone", _RESTORE),
+    (rb"EVF\t\r\n\xff\x00|EVF2\r\n\x81", "a segment of an EWF image", "Convert it with ewfexport"),
     (rb"QED\x00", "a QED image", CONVERT),
     (rb"WithoutFreeSpace|WithouFreSpacExt", "a Parallels image", CONVERT),
     (rb"Bochs Virtual HD Image", "a Bochs image", CONVERT),
@@ -51,6 +63,11 @@ _TEXT = rb"[^\x00-\x08\x0e-\x1f\x7f]*"
 _NO_RAW_SUFFIX = re.compile(
     r"\.(qcow2?|vhdx?|vdi|qed|hds|dmg|ova|tar|tgz|zip|7z|rar|gz|xz|zst|bz2|lz(ma|4|o)?|gpg|age)$"
 )
+# Only the first file of a split image has a signature or a partition table.
+_NUMBERED_SUFFIX = re.compile(
+    r"\.(vmdk|qcow2?|vhdx?|vdi|ova|tar|zip|7z|gz|xz|zst|bz2)[._-](part[._-]?)?([0-9]{2,9}|a[a-z])$"
+)
+_LATER_EXTENT = re.compile(r"-f(?!001)[0-9]{3}\.vmdk$")
 
 
 def parse_format(text: str) -> str:
@@ -82,11 +99,15 @@ def detect_format(name: str, given: str, head: bytes, tail: bytes, size_bytes: i
             f"{name} is not a {given} image.", f"Give the format as {found}, or omit it."
         )
     if found == "raw" and tail.startswith(b"koly"):
-        raise _refusal(name, "a DMG image", CONVERT)
+        raise refusal(name, "a DMG image", CONVERT)
     if found == "raw" and compression_of(head):
-        raise _refusal(name, "compressed twice", _UNPACK)
+        raise refusal(name, "compressed twice", _UNPACK)
     if found == "raw" and (suffix := _NO_RAW_SUFFIX.search(name.lower())):
-        raise _refusal(name, f"not what its ending {suffix[0]} says", "Copy it again")
+        raise refusal(name, f"not what its ending {suffix[0]} says", "Copy it again")
+    if found == "raw" and _NUMBERED_SUFFIX.search(name.lower()):
+        raise refusal(name, "by its name a part of a split file", JOIN)
+    if found == "raw" and _LATER_EXTENT.search(name.lower()):
+        raise refusal(name, "by its name one extent of a split VMDK image", _FROM_DESCRIPTOR)
     return found
 
 
@@ -94,18 +115,18 @@ def refuse_other(name: str, head: bytes, size_bytes: int) -> None:
     """Needs only the beginning of the file, and so can end a download. Raises InvalidError."""
     for magic, what, remedy in _OTHERS:
         if re.match(magic, head, re.DOTALL):
-            raise _refusal(name, what, remedy)
+            raise refusal(name, what, remedy)
     # A disk that is filled with one letter still consists of whole sectors.
     is_markup = head.removeprefix(b"\xef\xbb\xbf").lstrip().startswith((b"<", b"{", b"["))
     if re.fullmatch(_TEXT, head) and (is_markup or size_bytes % 512):
-        raise _refusal(name, "a text, such as a server's error message", _NAME_IT)
+        raise refusal(name, "a text, such as a server's error message", _NAME_IT)
 
 
 def _first_match(magics: dict[str, bytes], head: bytes) -> str:
     return next((name for name, magic in magics.items() if re.match(magic, head, re.DOTALL)), "")
 
 
-def _refusal(name: str, what: str, remedy: str) -> InvalidError:
+def refusal(name: str, what: str, remedy: str) -> InvalidError:
     return InvalidError(
         f"{name} is {what}, and no disk image that can be imported.",
         f"{remedy}, or give the format as raw to import these bytes as they are.",

@@ -22,7 +22,8 @@ _CORRUPT_BIT, _DATA_FILE_BIT = 2, 4
 # In sectors: capacity, the descriptor's offset and size, the first grain. Then the compression.
 _VMDK = struct.Struct("<12xQ8xQQ20xQ5xH")
 _DESCRIPTOR_BYTES_MAX = 1024**2
-_VHD_TYPE, _VDI_TYPE = struct.Struct(">60xI"), struct.Struct("<76xI")
+_VHD = struct.Struct(">48xQ4xI")  # the disk's size and type
+_VDI_TYPE = struct.Struct("<76xI")
 _DIFFERENCING = 4  # in both
 
 
@@ -58,8 +59,11 @@ def check_header(file: Source, name: str, image_format: str) -> Header:
         case "vhd":
             is_fixed = not head.startswith(b"conectix")
             footer = file.read(file.size_bytes - HEAD_BYTES, HEAD_BYTES) if is_fixed else head
-            if _VHD_TYPE.unpack_from(footer)[0] == _DIFFERENCING:
+            disk_bytes, kind = _VHD.unpack_from(footer)
+            if kind == _DIFFERENCING:
                 raise _needs(name, "a parent disk")
+            if is_fixed and disk_bytes > file.size_bytes - HEAD_BYTES:  # QEMU would add zeros
+                raise truncated_error(name)
             options |= {"driver": "vpc", "force_size_calc": "current_size"}
         case "vdi":
             if _VDI_TYPE.unpack_from(head)[0] == _DIFFERENCING:

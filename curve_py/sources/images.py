@@ -36,6 +36,7 @@ from curve_py.sources.http_client import HttpClient
 from curve_py.sources.pin import Pin
 from curve_py.sources.qemu import QemuSource
 from curve_py.sources.source import Source
+from curve_py.sources.wholeness import check_whole
 from curve_py.types import URL_CHARACTERS_MAX, VOLUME_BYTES_MAX
 from curve_py.user_files import expand_home
 
@@ -189,6 +190,7 @@ def _describe(found: _Found, open_plain: Callable[[], Source], name: str, given:
             )
         if isinstance(disk, QemuSource):
             disk.check_tail()
+        check_whole(disk, name, may_be_later_part=image_format == "raw" and not given)
         is_raw_file = image_format == "raw" and name == found.source.url and not _scheme(name)
         found.source.sector_bytes, reason = sector_size.detect(disk, name if is_raw_file else "")
     # The metaservers' log knows only two formats of images.

@@ -70,6 +70,19 @@ def test_so_is_an_image_on_a_server_without_ranges(cluster, client, tmp_path):
     assert holds(client, content)
 
 
+def test_a_part_of_a_disk_is_refused_and_a_whole_one_may_get_a_larger_volume(
+    cluster, client, web, tmp_path
+):
+    (path := tmp_path / "disk.raw").write_bytes(bytes(16 * MIB))
+    subprocess.run(["sfdisk", "-q", path], input=b"label: gpt\n,\n", check=True)
+    (tmp_path / "part.raw").write_bytes(path.read_bytes()[: 8 * MIB])
+    for source in (tmp_path / "part.raw", f"{web.url}/part.raw"):
+        with pytest.raises(CorruptError, match="only a part of a disk"):
+            client.volumes().import_image(NAME, str(source), size=32 * MIB)
+    run_import(cluster, path, "--size=32MiB")
+    assert holds(client, path.read_bytes())
+
+
 def test_so_is_a_compressed_image_with_a_digest(cluster, client, tmp_path, web):
     content = write_image(tmp_path / "disk.vmdk")
     (tmp_path / "disk.gz").write_bytes(

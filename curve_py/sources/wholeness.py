@@ -1,0 +1,84 @@
+"""Refuses an image whose content shows that it is only a part of a disk.
+
+A raw disk has no length of its own, so a broken download or the first file of a split image looks
+like a smaller disk, and stays so when it is compressed or converted. Only its partition table or
+file system tells. Invariant: an image that has lost only unused space at its end is accepted, also
+without the second copy of its GPT. Calls block and raise CurveError.
+"""
+
+from __future__ import annotations
+
+import re
+import zlib
+from collections.abc import Iterator
+from contextlib import suppress
+
+from curve_py.errors import CorruptError
+from curve_py.sizes import format_size
+from curve_py.sources.file_systems import HEAD_BYTES, content_of, iso_bytes, number
+from curve_py.sources.formats import JOIN, refusal
+from curve_py.sources.partitions import Partition, gpt_header_sector, partitions_of, read_padded
+from curve_py.sources.source import Source
+from curve_py.types import SECTOR_BYTES, SMALL_SECTOR_BYTES
+
+_CYLINDER_BYTES_MAX = 255 * 63 * 512
+_GRAIN_BYTES = 64 << 10
+# A compressed grain of a VMDK: its sector, a multiple of 128; its size; and a header of zlib.
+_GRAIN = re.compile(rb"(?=[\0\x80].{4}\0{3}..[\0\1]\0\x78[\x01\x5e\x9c\xda])", re.DOTALL)
+
+
+def check_whole(disk: Source, name: str, *, may_be_later_part: bool) -> None:
+    """`may_be_later_part` says that the file only counts as raw because it has no signature."""
+    parts = list(_parts(disk))
+    if parts and (last := max(parts, key=lambda each: each.end)).end > disk.size_bytes:
+        raise CorruptError(
+            f"The image {name} is only a part of a disk: its {last.what} reaches "
+            f"{format_size(last.end - disk.size_bytes)} beyond its end.",
+            "Copy it again, or join its parts if it is split. Only if the missing part is known to "
+            f"be unused, extend the uncompressed image with `qemu-img resize IMAGE {last.end}`.",
+        )
+    if may_be_later_part and not parts and (whole := _cut_from(disk)):
+        raise refusal(name, f"a later part of {whole}", JOIN)
+
+
+def _parts(disk: Source) -> Iterator[Partition]:
+    """What the disk must hold."""
+    head = read_padded(disk, 0, HEAD_BYTES)
+    # A partition table is newer than a file system that began at the same place.
+    partitions, iso_end = sorted(partitions_of(disk, head)), iso_bytes(head)
+    if not partitions and (content := content_of(head)):
+        yield Partition(0, content.size_bytes, content.what)
+    if partitions and iso_end:
+        yield Partition(0, iso_end, "ISO 9660 file system")
+    for each in partitions:
+        # A hybrid ISO rounds its partition up to a cylinder, and a copy may lack that padding.
+        if each.start < iso_end and each.end <= iso_end + _CYLINDER_BYTES_MAX:
+            continue
+        is_telling = each.end > disk.size_bytes or each is partitions[-1]
+        content = content_of(read_padded(disk, each.start, HEAD_BYTES)) if is_telling else None
+        if content and content.is_exact:  # a shrunk file system need not fill its partition
+            end = each.start + content.size_bytes
+            yield Partition(each.start, end, f"{content.what} in {each.what}")
+        else:
+            yield each
+
+
+def _cut_from(disk: Source) -> str:
+    """What the file is the middle or the end of; empty if nothing shows that."""
+    tail = read_padded(disk, max(0, disk.size_bytes - SECTOR_BYTES), SECTOR_BYTES)
+    if tail.startswith(b"KDMV", -1024) or _has_grain(read_padded(disk, 0, 3 * _GRAIN_BYTES)):
+        return "a VMDK image, such as a chunk of an OVA"
+    for size in (SMALL_SECTOR_BYTES, SECTOR_BYTES):
+        if size * gpt_header_sector(tail[-size:]) >= disk.size_bytes > size:
+            return "a disk with a GPT"
+    return ""
+
+
+def _has_grain(data: bytes) -> bool:
+    for found in _GRAIN.finditer(data):
+        start, inflater = found.start() + 12, zlib.decompressobj()
+        stream = data[start : start + number(data, start - 4, 4)]
+        with suppress(zlib.error):
+            if len(inflater.decompress(stream, _GRAIN_BYTES + 1)) == _GRAIN_BYTES and inflater.eof:
+                return True
+    return False
