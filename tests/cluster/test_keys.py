@@ -40,12 +40,12 @@ RPCS = {
     "AaPpVvNSGW": """GetNodeStatus GetMemberView GetClusterInfo GetTrust GetOwnKey ListChunkservers
         ListPools ListCopysets GetVolume HoldName ListNames""",
     "AaPpVv": """GetClusterStatus GetSecurity GetActivity GetVolumeUsage ListMetaservers ListTasks
-        ListRepositories
+        ListRepositories GetRepository UseRepository
         ListPolicies ListProtection
         ListTransfers ListTrash ListNodes ListShares ListExports ScrubStores GetMirror
         ListMirrors GetHealth""",
     "APV": "ListEvents ListKeys",
-    "AaPpVvW": "GetSnapshot ListSnapshots GetBackupNotes GetRepository UseRepository",
+    "AaPpVvW": "GetSnapshot ListSnapshots GetBackupNotes",
     "AaPpVvN": "GetVolumeConditions GetShare GetExport ListVolumes",
     "AaPp": """CreateVolume CloneVolume LoadVolume CreateBackup UpdateSchedules SetVolumeQos
         SetPolicy PausePolicy ResumePolicy RunPolicy DeletePolicy LabelVolume

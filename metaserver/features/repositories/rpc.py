@@ -8,7 +8,6 @@ from itertools import islice
 from typing import Any
 
 from curve_py import clock
-from curve_py.access.key import Role
 from curve_py.backup.keys import KEY_FILE_BYTES_MAX, Key, decrypt, parse_key
 from curve_py.backup.location import absolute_location
 from curve_py.errors import ConflictError, InvalidError, UnauthenticatedError
@@ -45,7 +44,7 @@ class RepositoryCalls(Calls):
         found = (table[name] for name in sorted(table) if may_use(acting_key.get(), table[name]))
         return pb.RepositoryList(repositories=map(_message, found))
 
-    @rpc(to(*VIEWERS, Role.WORKER))
+    @rpc(VIEWERS)
     async def GetRepository(self, request: pb.RepositoryRequest, _: Any) -> pb.NamedRepository:
         message = _message(await self._named(request.name))
         if request.with_users and not own_pool():
@@ -104,7 +103,8 @@ class RepositoryCalls(Calls):
         await self._meta.change(commands.DeleteRepository(request_id, request.name))
         return Empty()
 
-    @rpc(to(*VIEWERS, Role.WORKER, when=permitted_objects))
+    # A worker gets the credentials of a repository with its task, and needs no signature.
+    @rpc(to(*VIEWERS, when=permitted_objects))
     async def UseRepository(
         self, request: pb.UseRepositoryRequest, context: Any
     ) -> pb.SignedRequest:
