@@ -71,6 +71,10 @@ def run(
             "A backup is restored into a volume or into a file.",
             "Give either the name of a new volume or --output FILE.",
         )
+    if file == Path("-"):
+        raise InvalidError(
+            "A backup cannot be written to the standard output.", "Give --output a file's name."
+        )
     if skip_damaged if name else (size or pool):
         raise InvalidError(
             "--size and --pool are only for a volume, and --skip-damaged is only for --output."
