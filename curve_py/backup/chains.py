@@ -10,13 +10,11 @@ import contextlib
 import hmac
 import secrets
 import time
-from array import array
-from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 
-from curve_py.backup.damage import Flaws, mark_affected
-from curve_py.backup.documents import SEGMENTS_MAX, Description, Encryption, Manifest, Segment
+from curve_py.backup.damage import mark_affected
+from curve_py.backup.documents import SEGMENTS_MAX, Description, Encryption, Manifest
 from curve_py.backup.keys import Key, new_key
 from curve_py.backup.layout import (
     BEGUN,
@@ -28,7 +26,7 @@ from curve_py.backup.layout import (
     pointers_prefix,
 )
 from curve_py.backup.links import chain_of, link_for
-from curve_py.backup.parallel import in_order
+from curve_py.backup.presence import find_flaws
 from curve_py.backup.repository import Repository
 from curve_py.errors import (
     BusyError,
@@ -166,12 +164,21 @@ def save(repository: Repository, backup: Backup, manifest: Manifest, file: str =
 def complete(repository: Repository, backup: Backup, manifest: Manifest) -> None:
     """Raises BusyError if the backup has to start again."""
     manifest.next_window = None
-    is_whole = not _flaws(repository, backup, manifest)
-    if is_whole and not any(each.is_damaged for each in repository.anew(backup)):
+    flaws = find_flaws(repository, backup, manifest)
+    if not flaws and not any(each.is_damaged for each in repository.anew(backup)):
         save(repository, backup, manifest, COMPLETE)
         repository.objects.delete(backup.key(PROGRESS))
     elif any(each.files & {BEGUN, COMPLETE} == {BEGUN} for each in repository.anew(backup)):
-        _discard(repository, [backup])
+        own = (n for names in flaws.values() for n in names if n.startswith(backup.backup_id))
+        try:
+            if name := min(own, default=""):
+                # It raises if the store archives new objects at once, so that the attempts end.
+                with contextlib.suppress(NotFoundError):
+                    repository.read(backup.data_key(name), bytes, 0, 1)
+            elif flaws:  # the check of the base may have sampled other packs
+                mark_affected(repository, backup, flaws)
+        finally:
+            _discard(repository, [backup])
         raise BusyError(
             f"Objects of backup '{backup.name}' have vanished or are corrupt, so it starts again."
         )
@@ -261,27 +268,6 @@ def _choose_base(
 def _is_intact(repository: Repository, order: Order, backup: Backup, manifest: Manifest) -> bool:
     if order.distrusts(backup):
         return False
-    if flaws := _flaws(repository, backup, manifest):
+    if flaws := find_flaws(repository, backup, manifest):
         mark_affected(repository, backup, flaws)
     return not flaws
-
-
-def _flaws(repository: Repository, backup: Backup, manifest: Manifest) -> Flaws:
-    """Finds missing objects and corrupt indexes. Only reading them would find corrupt packs."""
-    # Sorted hashes take 8 bytes for each pack, where a set of names would take 150.
-    present = array("q", sorted(map(hash, repository.objects.keys(backup.data_key("")))))
-
-    def is_missing(name: str) -> bool:
-        wanted = hash(backup.data_key(name))
-        return bisect_left(present, wanted) == bisect_right(present, wanted)
-
-    def flaws_of(segment: Segment) -> list[str]:
-        if is_missing(segment.name):  # the repository may remember its content
-            return [segment.name]
-        try:
-            return list(filter(is_missing, repository.index(backup, segment).pack_blocks))
-        except (NotFoundError, CorruptError):
-            return [segment.name]
-
-    found = zip(manifest.segments, in_order(flaws_of, manifest.segments.values()), strict=True)
-    return {number: names for number, names in found if names}

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from curve_py.backup.documents import ID_PATTERN
 from curve_py.backup.links import Link, link_among
 
+MARKER = "curve-repository.json"
 BEGUN, PROGRESS, COMPLETE = "begun.json.zst", "progress.json.zst", "complete.json.zst"
 DELETING = "deleting"
 DAMAGED = "damaged"

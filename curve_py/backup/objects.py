@@ -15,9 +15,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
+from curve_py.backup import file_access
+from curve_py.backup.layout import MARKER
 from curve_py.backup.location import Location, parse_location
 from curve_py.backup.named import BoundName, repository_remedy
-from curve_py.backup.unreadable import RequestFailedError
+from curve_py.backup.unreadable import ArchivedError, RequestFailedError, UnreadableError
 from curve_py.chart import own_release
 from curve_py.errors import (
     ConflictError,
@@ -40,6 +42,7 @@ if TYPE_CHECKING:
 SIGNED_SECONDS = 900  # as much as S3 lets clocks differ
 OBJECT_BYTES_MAX = 1024**3
 BATCH_KEYS_MAX = 1000
+STANDARD_CLASS = "STANDARD"
 # What a network or FUSE file system answers while its server is away.
 _AWAY = (errno.EIO, errno.ESTALE, errno.ENOTCONN, errno.ETIMEDOUT, errno.EHOSTDOWN)
 # What a file system answers for a bad sector, or for corruption that it has found.
@@ -56,6 +59,12 @@ class Objects(Protocol):
 
     def get(self, key: str, offset: int = 0, size: int = 0) -> bytes:
         """Reads at most `size` bytes, or with 0 the whole object. Raises NotFoundError."""
+        ...
+
+    def holds(self, key: str, size: int) -> bool:
+        """Whether so many bytes can be read, and not only from the temporary copy of an archived
+        object. It reads the last of them, and raises like `get`.
+        """
         ...
 
     def put(self, key: str, data: bytes, *, replace: bool = True) -> None:
@@ -76,6 +85,10 @@ class Objects(Protocol):
 
     def sizes(self, prefix: str) -> Iterator[tuple[str, int]]:
         """Like `keys`, each with the size of its object."""
+        ...
+
+    def entries(self, prefix: str) -> Iterator[tuple[str, int, str]]:
+        """Like `sizes`, each with its storage class."""
         ...
 
 
@@ -149,8 +162,19 @@ class InBucket:
             with contextlib.suppress(UnavailableError):  # boto3 repeats no broken body
                 return read(answer)
             return read(self._ask_for(key, offset, size))
+        except ArchivedError as error:
+            raise UnreadableError(error.message, error.remedy) from None
         except CorruptError:  # the range begins beyond the end
             return b""
+
+    def holds(self, key: str, size: int) -> bool:
+        try:
+            answer = self._ask_for(key, size - 1, 1)
+        except (ArchivedError, CorruptError):
+            return False
+        with self._about(key), contextlib.closing(answer["Body"]) as body:
+            self._check(answer)
+            return bool(body.read(1)) and "expiry-date" not in answer.get("Restore", "")
 
     def _ask_for(self, key: str, offset: int, size: int) -> GetObjectOutputTypeDef:
         with self._about(key) as arguments:
@@ -196,9 +220,12 @@ class InBucket:
         return [key for key in keys if self._root + key not in deleted]
 
     def keys(self, prefix: str, after: str = "") -> Iterator[str]:
-        return (key for key, _ in self.sizes(prefix, after))
+        return (each[0] for each in self.entries(prefix, after))
 
-    def sizes(self, prefix: str, after: str = "") -> Iterator[tuple[str, int]]:
+    def sizes(self, prefix: str) -> Iterator[tuple[str, int]]:
+        return (each[:2] for each in self.entries(prefix))
+
+    def entries(self, prefix: str, after: str = "") -> Iterator[tuple[str, int, str]]:
         start: dict[str, Any] = {"StartAfter": self._root + after} if after else {}
         with self._errors():
             pages = self._client.get_paginator("list_objects_v2")
@@ -206,7 +233,8 @@ class InBucket:
                 Bucket=self.location.bucket, Prefix=self._root + prefix, **start
             ):
                 for found in page.get("Contents", ()):
-                    yield found["Key"].removeprefix(self._root), found.get("Size", 0)
+                    key = found["Key"].removeprefix(self._root)
+                    yield key, found.get("Size", 0), found.get("StorageClass", STANDARD_CLASS)
 
     def exact_location(self) -> Location:
         """With the region that a listing has shown, because a signed URL follows no redirect."""
@@ -283,12 +311,17 @@ class _InDirectory:
             file.seek(offset)
             return file.read(min(size or OBJECT_BYTES_MAX, os.fstat(file.fileno()).st_size))
 
+    def holds(self, key: str, size: int) -> bool:
+        return bool(self.get(key, size - 1, 1))
+
     def put(self, key: str, data: bytes, *, replace: bool = True) -> None:
         with self._about(key) as path:
             fresh = path.with_name(f".{random.token_hex(8)}.new")
             self._create_folder(path.parent)
             try:
-                with open(fresh, "xb") as file:
+                # The marker has no secret, and every user of the directory must read it.
+                created = file_access.create_file(fresh, self._root.stat(), is_public=key == MARKER)
+                with open(created, "wb") as file:
                     file.write(data)
                     file.flush()
                     os.fsync(file.fileno())
@@ -301,7 +334,8 @@ class _InDirectory:
     def _create_folder(self, folder: Path) -> None:
         if not folder.is_dir():
             self._create_folder(folder.parent)
-            folder.mkdir(0o770 if folder == self._root else 0o777, exist_ok=True)
+            top = self._root if self._root in folder.parents else folder.parent
+            file_access.create_folder(folder, top.stat())
             sync_folder(folder.parent)
 
     def delete(self, key: str) -> None:
@@ -331,3 +365,6 @@ class _InDirectory:
                 with contextlib.suppress(RequestFailedError), self._about(key) as path:
                     size_bytes = path.stat().st_size
                 yield key, size_bytes
+
+    def entries(self, prefix: str) -> Iterator[tuple[str, int, str]]:
+        return ((*each, STANDARD_CLASS) for each in self.sizes(prefix))

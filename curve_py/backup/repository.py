@@ -36,6 +36,7 @@ from curve_py.backup.layout import (
     COMPLETE,
     DAMAGED,
     DELETING,
+    MARKER,
     NAME_PATTERN,
     NAMED,
     PROGRESS,
@@ -66,7 +67,6 @@ from curve_py.proto.transfer_pb2 import TransferSecrets
 
 _log = logging.getLogger(__name__)
 
-MARKER = "curve-repository.json"
 FULL_ERRORS = (NoSpaceError, HostExhaustedError)  # of a bucket, and of a directory
 
 _MARKER_BYTES_MAX = 64 * 1024
@@ -182,6 +182,18 @@ class Repository:
 
         result: _Result = self.patience(read_until_certain)
         return result
+
+    def holds(self, key: str, size: int) -> bool:
+        """Like `Objects.holds`, but False for an object that is missing or keeps failing."""
+        trial = self._trial(f"The object {key} cannot be read", partial(self._witness, key, 1))
+        request = partial(self.objects.holds, key, size)
+        try:
+            return bool(self.patience(lambda: trial.attempt(request, (size - 1, 1))))
+        except UnreadableError:
+            return False
+        except NotFoundError:
+            self.check_present()  # a directory may have been unmounted
+            return False
 
     def _trial(
         self, failure: str, witness: Callable[[], object], remedy: str = documents.DAMAGE_REMEDY

@@ -27,7 +27,7 @@ from botocore.parsers import ResponseParserError
 from curve_py.backup.authorities import trusted_file
 from curve_py.backup.location import Location, NeedsVirtualHostError, checked_endpoint
 from curve_py.backup.named import AWS_VARIABLES
-from curve_py.backup.unreadable import RequestFailedError
+from curve_py.backup.unreadable import ArchivedError, RequestFailedError
 from curve_py.errors import (
     ConfigError,
     ConflictError,
@@ -53,6 +53,8 @@ _MACHINE_ROLES = ("iam-role", "container-role", "assume-role-with-web-identity")
 _REFUSALS = ("ExpiredToken", "InvalidToken", "InvalidTokenId", "TokenRefreshRequired")
 _PASSING = ("RequestTimeout", "SlowDown", "IncompleteBody", "BadDigest", "OperationAborted")
 _FULL = ("QuotaExceeded", "XMinioAdminBucketQuotaExceeded", "XMinioStorageFull")
+# Oracle's store and the gateways to Azure have codes of their own.
+_ARCHIVED = ("InvalidObjectState", "NotRestored", "BlobArchived", "BlobBeingRehydrated")
 # What the stores of Alibaba, Tencent, Huawei and Volcengine answer to a bucket in the path.
 _WANTS_VIRTUAL_HOST = (
     "SecondLevelDomainForbidden",
@@ -240,6 +242,11 @@ class Bucket:
         }
         if code in by_code:
             return by_code[code]
+        if code in _ARCHIVED:
+            return ArchivedError(
+                f"{name} is archived, and cannot be read.",
+                "Restore it from the archive, and remove the bucket's rule that has moved it.",
+            )
         if code in _WANTS_VIRTUAL_HOST:
             return NeedsVirtualHostError(answer, "Add addressing=virtual to the URL's options.")
         if code in _FULL or status == 507:

@@ -35,12 +35,16 @@ class RequestFailedError(UnavailableError):
     """The server was reached and does not throttle, so the cause may lie in the object."""
 
 
+class ArchivedError(UnavailableError):
+    """The server says that the object is in a storage class from which it cannot be read."""
+
+
 class SuspectError(UnavailableError):
     """The object has failed while others are delivered, but not for long yet."""
 
 
 class UnreadableError(CorruptError):
-    """The object keeps failing while others are delivered."""
+    """The object is archived, or keeps failing while others are delivered."""
 
 
 @dataclass(slots=True)

@@ -285,6 +285,39 @@ def test_a_wrong_url_is_refused_without_its_password(text):
     assert "hush" not in str(refused.value)
 
 
+def test_no_backup_builds_on_a_truncated_pack(history):
+    history.back_up(history.snapshot([0, FAR]))
+    history.back_up(history.snapshot([1]))
+    [pack] = history.files("000002-*/*.pack")
+    os.truncate(pack, pack.stat().st_size - 1)
+    assert history.back_up(history.snapshot([2])).base == "disk@s1"
+    history.check(history.snapshots[-1])
+    assert [each.state for each in history.catalog.list()] == ["complete", "damaged", "complete"]
+
+
+@pytest.mark.parametrize(
+    ("given", "others_may"), [(None, 0), (0o755, 0), (0o777, 0), (0o770, 0o70), (0o2777, 0o70)]
+)
+def test_a_directory_is_private_whatever_the_umask(tmp_path, given, others_may):
+    top, before = tmp_path / "repository", os.umask(0)
+    try:
+        if given:
+            top.mkdir()
+            top.chmod(given)
+            if not os.geteuid():
+                os.chown(top, 7100, 7100)
+        history = History(top)
+        history.back_up(history.snapshot([0]))
+        history.catalog.restore_to_file("disk@s1", tmp_path / "image")
+    finally:
+        os.umask(before)
+    found = [each.stat() for each in top.rglob("*") if each.name != MARKER]
+    assert {each.st_mode & 0o77 for each in found} == {others_may, others_may & 0o60}
+    assert {each.st_uid for each in found} == {top.stat().st_uid}
+    assert (tmp_path / "image").stat().st_mode & 0o77 == 0
+    assert given or top.stat().st_mode & 0o77 == 0
+
+
 def test_key_files(tmp_path):
     path = tmp_path / "key"
     key = create_key_file(path)

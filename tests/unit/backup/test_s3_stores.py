@@ -2,6 +2,7 @@
 
 import functools
 import json
+import re
 import socket
 from contextlib import closing
 
@@ -19,6 +20,7 @@ from curve_py.backup.patience import PROOFS
 from curve_py.backup.repository import MARKER, Repository
 from curve_py.backup.requests import backup_target
 from curve_py.errors import (
+    CorruptError,
     CurveError,
     NoSpaceError,
     UnauthenticatedError,
@@ -117,6 +119,73 @@ def test_damage_is_found_and_not_inherited(server):
     snapshot = history.snapshot([1])
     assert history.back_up(snapshot).base == ""
     history.check(snapshot)
+
+
+def archive(proxy, storage_class, answer, is_moved):
+    """Plays a lifecycle rule. `answer` is for the reads of the objects that it has moved."""
+
+    def relabel(entry):
+        label = storage_class.encode() if is_moved(entry[0].decode()) else b"STANDARD"
+        return entry[0].replace(b"STANDARD", label)
+
+    def listing(request):
+        status, headers, body = request.forward()
+        request.reply(status, headers, re.sub(b"<Contents>.*?</Contents>", relabel, body))
+
+    proxy.choose = lambda r: (
+        listing if r.kind == "list" else r.kind == "get pack" and is_moved(r.path) and answer
+    )
+
+
+def restored_for_a_while(request):
+    status, headers, body = request.forward()
+    restore = 'ongoing-request="false", expiry-date="Fri, 21 Dec 2040 00:00:00 GMT"'
+    request.reply(status, headers | {"x-amz-restore": restore}, body)
+
+
+ARCHIVED = s3_error(403, "InvalidObjectState")
+
+
+@pytest.mark.parametrize(
+    ("storage_class", "answer", "number"),
+    [
+        ("GLACIER", ARCHIVED, 2),
+        ("INTELLIGENT_TIERING", ARCHIVED, 2),
+        ("Archive", s3_error(409, "NotRestored"), 2),
+        ("STANDARD", ARCHIVED, 1),  # the store's listing does not tell
+        ("DEEP_ARCHIVE", restored_for_a_while, 2),
+    ],
+)
+def test_no_backup_builds_on_an_archived_object(proxy, storage_class, answer, number):
+    history = History(proxy.repository)
+    for block in range(3):
+        history.back_up(history.snapshot([block]))
+    archive(proxy, storage_class, answer, lambda key: f"/00000{number}-" in key and ".pack" in key)
+    assert history.back_up(history.snapshot([9])).base == "disk@s1" * (number - 1)
+    history.check(history.snapshots[-1])
+    assert history.catalog.get("disk@s3").state == "damaged"
+    problems = history.catalog.verify("disk@s3")
+    assert ["is archived" in each for each in problems] == [True] * (answer != restored_for_a_while)
+
+
+@pytest.mark.parametrize("storage_class", ["GLACIER_IR", "ARCHIVE"])
+def test_a_class_that_can_be_read_is_no_damage_and_costs_few_reads(proxy, storage_class):
+    history = History(proxy.repository)
+    history.back_up(history.snapshot([0]))
+    for number in range(20):
+        history.back_up(history.snapshot([100 + 16 * number]))
+    archive(proxy, storage_class, None, lambda _: True)
+    proxy.seen.clear()
+    assert history.back_up(history.snapshot([99])).base == "disk@s21"
+    assert proxy.seen.count("get pack") <= 16
+
+
+def test_a_store_that_archives_at_once_fails_the_backup(proxy):
+    history = History(proxy.repository)
+    archive(proxy, "GLACIER", ARCHIVED, lambda key: ".pack" in key)
+    with pytest.raises(CorruptError, match="is archived"):
+        history.back_up(history.snapshot([0]))
+    assert history.catalog.list() == []
 
 
 def shorten_pages(objects):
