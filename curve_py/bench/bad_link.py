@@ -21,9 +21,9 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 
-from curve_py.discovery.directory import LocalChunkserver, LocalMetaserver
+from curve_py.bench.temporary import readdress
 from curve_py.errors import InvalidError, UnsupportedError
 from curve_py.linux.programs import run_program
 from curve_py.local.cluster import LocalCluster
@@ -84,18 +84,7 @@ class Network:
         description = local.directory.load()
         names = [chunkserver.name for chunkserver in description.chunkservers]
         hosts = dict(zip(names, self._first_hosts(len(names)), strict=True))
-        servers: list[LocalMetaserver | LocalChunkserver] = [
-            *description.metaservers,
-            *description.chunkservers,
-        ]
-        files = [local.directory.config_file(server.name) for server in servers]
-        for file in (*files, local.directory.description_file):
-            text = file.read_text()
-            for server in servers:
-                host = hosts[server.name].address if server.name in hosts else _ROUTER
-                for old in (v for key, v in asdict(server).items() if key.endswith("_address")):
-                    text = text.replace(f'"{old}"', f'"{host}:{split_address(old)[1]}"')
-            file.write_text(text)
+        readdress(local, lambda name: hosts[name].address if name in hosts else _ROUTER)
         local.processes = _HostProcesses(local, hosts)
 
     def namespaces(self, count: int) -> dict[str, str]:

@@ -8,17 +8,19 @@ import re
 import shutil
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import asdict
 from pathlib import Path
 
 from curve_py.access.files import write_file
 from curve_py.access.keyring import Keyring
 from curve_py.bench.ending import output_of
 from curve_py.bench.observer import Observer
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory, LocalChunkserver, LocalMetaserver
 from curve_py.errors import CurveError, NoSpaceError, UnsupportedError
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import COPYSETS, LocalCluster
 from curve_py.sizes import format_size
+from curve_py.volume_map import split_address
 
 MEMORY_DIRECTORY = Path("/dev/shm")
 _STEP_SECONDS = 600.0  # stores may be written once from end to end
@@ -71,6 +73,27 @@ def configure(file: Path, keys: dict[str, str | int]) -> None:
     """Sets keys to TOML values. They go first, because the file may end in a table."""
     kept = [line for line in file.read_text().splitlines() if line.partition(" =")[0] not in keys]
     file.write_text("\n".join([*(f"{key} = {value}" for key, value in keys.items()), *kept, ""]))
+
+
+def readdress(local: LocalCluster, host_of: Callable[[str], str]) -> None:
+    """Moves each server of a cluster that has not started to the host for its name."""
+    description = local.directory.load()
+    servers: list[LocalMetaserver | LocalChunkserver] = [
+        *description.metaservers,
+        *description.chunkservers,
+    ]
+    files = [local.directory.config_file(server.name) for server in servers]
+    for file in (*files, local.directory.description_file):
+        text = file.read_text()
+        for server in servers:
+            for old in (v for key, v in asdict(server).items() if key.endswith("_address")):
+                text = text.replace(f'"{old}"', f'"{host_of(server.name)}:{split_address(old)[1]}"')
+        file.write_text(text)
+
+
+def place_apart(local: LocalCluster) -> None:
+    """Makes all connections count as leaving the host, because they come from 127.0.0.1."""
+    readdress(local, lambda _: "127.0.0.2")
 
 
 @contextlib.contextmanager

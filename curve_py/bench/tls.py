@@ -15,7 +15,7 @@ from curve_py.bench.failover import wait_caught_up
 from curve_py.bench.observer import Observer
 from curve_py.bench.suites import IoPath, Job
 from curve_py.bench.systems import CurveSystem
-from curve_py.bench.temporary import temporary_cluster
+from curve_py.bench.temporary import place_apart, temporary_cluster
 from curve_py.bench.verdict import Figure, Target
 from curve_py.client import Cluster
 
@@ -56,7 +56,7 @@ def _filled_volume(
 ) -> Iterator[Callable[[Job], dict[str, float]]]:
     """Yields a function that runs a job on a volume of a new cluster."""
     keyring = new_keyring(data_tls=data_tls)
-    with temporary_cluster(observer, 3, _STORE_BYTES, keyring=keyring) as local:
+    with temporary_cluster(observer, 3, _STORE_BYTES, keyring=keyring, place=place_apart) as local:
         with Cluster.connect(local.directory.path) as cluster:
             wait_caught_up(cluster.client)
             cluster.volumes().create("measured", _VOLUME_BYTES)

@@ -84,7 +84,7 @@ struct Connection::State {
 
   FrameAssembler assembler;
   TransmitQueue transmit;
-  std::unique_ptr<Tls> tls;     // null: the connection is not encrypted
+  std::unique_ptr<Tls> tls;     // null: the connection has not begun with TLS
   iovec ciphertext{};           // being sent
   bool sending_frames = false;  // and not only messages of TLS itself
   bool received_any = false;
@@ -108,7 +108,8 @@ struct Connection::State {
   void follow_rules();
   void deny(const char* reason, const Claims& proved = {});
   void flush();
-  void flush_encrypted();
+  bool is_through_tls() const { return tls && !tls->is_bypassed(); }
+  void send_ciphertext(std::span<std::byte> bytes);
   void push(FrameType type, std::span<const std::byte> body, std::span<const std::byte> body2 = {});
   void on_handshake_frame(const Frame& frame);
   void on_hello(const Frame& frame);
@@ -220,7 +221,7 @@ void Connection::State::start(Phase first) {
     push(FrameType::kHello, body_bytes(hello),
          body_bytes(claims).first(ticket ? sizeof(claims) : 0));
     if (ticket ? ticket->tls : self.access->dials_with_tls())
-      tls = std::make_unique<Tls>(claims, key);
+      tls = std::make_unique<Tls>(claims, key, Route{stream->local(), peer_text});
     if (tls && tls->problem()) return tls_failed();
   }
   begin_receive();
@@ -260,7 +261,7 @@ void Connection::State::finish_if_idle() {
 
 void Connection::State::begin_receive() {
   const FrameAssembler::Window window =
-      tls ? FrameAssembler::Window{tls->window(), false} : assembler.window();
+      is_through_tls() ? FrameAssembler::Window{tls->window(), false} : assembler.window();
   receiving = true;
   stream->receive(&receive_op, window.into, window.all);
 }
@@ -275,7 +276,7 @@ void Connection::State::received() {
   last_receive_ns = loop.now_ns();
   const auto bytes = static_cast<size_t>(receive_op.result);
   const bool first = !std::exchange(received_any, true);
-  if (tls) {
+  if (is_through_tls()) {
     tls->received(bytes);
   } else if (first && !dialer && assembler.window().into[0] == kTlsFirstByte) {
     accept_tls(assembler.window().into.first(bytes));
@@ -324,7 +325,7 @@ void Connection::State::malformed(const char* problem) {
 
 void Connection::State::accept_tls(std::span<const std::byte> first) {
   if (!self.access->accepts_tls()) return malformed("TLS, which is off on this server");
-  tls = std::make_unique<Tls>(*self.access);
+  tls = std::make_unique<Tls>(*self.access, Route{peer_text, stream->local()});
   std::ranges::copy(first, tls->window().begin());
   tls->received(first.size());
 }
@@ -344,15 +345,8 @@ void Connection::State::tls_failed() {
   close(Code::kUnauthenticated, 0);
 }
 
-// Frames stay queued until their ciphertext is sent, so that backpressure counts them.
-void Connection::State::flush_encrypted() {
-  if (tls->is_established() && !transmit.empty()) {
-    if (!tls->encrypt(transmit.begin_send())) return tls_failed();
-    sending_frames = true;
-  }
-  if (!tls->has_output()) return;
-  const std::span<std::byte> output = tls->take_output();
-  ciphertext = {output.data(), output.size()};
+void Connection::State::send_ciphertext(std::span<std::byte> bytes) {
+  ciphertext = {bytes.data(), bytes.size()};
   sending = true;
   stream->send(&send_op, {&ciphertext, 1});
 }
@@ -486,11 +480,17 @@ void Connection::State::push(FrameType type, std::span<const std::byte> body,
   transmit.push(type, 0, body, body2, {}, 0, 0);
 }
 
+// Frames stay queued until their ciphertext is sent, so that backpressure counts them.
 void Connection::State::flush() {
   if (sending || phase == Phase::kClosed) return;
-  if (tls) return flush_encrypted();
-  if (transmit.empty()) return;
-  sending = sending_frames = true;
+  if (tls && tls->has_output()) return send_ciphertext(tls->take_output());
+  if (transmit.empty() || (tls && !tls->is_established())) return;
+  sending_frames = true;
+  if (is_through_tls()) {
+    const auto records = tls->encrypt(transmit.begin_send());
+    return records ? send_ciphertext(*records) : tls_failed();
+  }
+  sending = true;
   stream->send(&send_op, transmit.begin_send());
 }
 

@@ -6,7 +6,7 @@
 // when there is no connection after kConnectTimeoutNs or no proof kHandshakeTimeoutNs later. After
 // close() nothing that was received and not yet handled is handled (R13). Thread: the loop's.
 // Nothing blocks. A ticket's key may stand for the secret (R18). Under TLS the frames are the same,
-// and payloads are copied as they are encrypted.
+// and payloads are encrypted into a buffer of the connection.
 #pragma once
 
 #include <cstdint>

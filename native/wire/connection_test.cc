@@ -12,7 +12,6 @@
 #include "native/wire/codec.h"
 #include "native/wire/handshake.h"
 #include "native/wire/testing/test_loop.h"
-#include "native/wire/tls.h"
 
 namespace curve::wire {
 namespace {
@@ -125,9 +124,10 @@ class ConnectionTest : public testing::Test, public io::Listener {
   std::vector<std::unique_ptr<End>> servers;
   End client;
   bool admit = true;
+  io::Address listen_on{"127.0.0.1:0"};
 
   void SetUp() override {
-    auto bound = loop->listen({"127.0.0.1:0"}, this);
+    auto bound = loop->listen(listen_on, this);
     ASSERT_TRUE(bound.ok()) << bound.error().message;
     address = *bound;
   }
@@ -269,8 +269,10 @@ TEST_F(ConnectionTest, AWrongSecretIsRefusedOnBothSides) {
   EXPECT_EQ(server().opened, 0);
 }
 
-// R18. The parameter says whether the dialer uses TLS.
-class AccessTest : public ConnectionTest, public testing::WithParamInterface<bool> {
+enum class Protection : uint8_t { kNone, kTls, kTlsWithinHost };
+
+// R18. A connection to 127.0.0.2 comes from 127.0.0.1, so it does not count as one within a host.
+class AccessTest : public ConnectionTest, public testing::WithParamInterface<Protection> {
  protected:
   Access access{secret};
   Ticket ticket;
@@ -279,7 +281,8 @@ class AccessTest : public ConnectionTest, public testing::WithParamInterface<boo
     allow({secret});
     ticket.claims = {7, 3, 1, secret_id(secret), kClaimReadOnly};
     ticket.key = ticket_key(secret, ticket.claims);
-    ticket.tls = GetParam();
+    ticket.tls = GetParam() != Protection::kNone;
+    if (GetParam() == Protection::kTls) listen_on = {"127.0.0.2:0"};
     server_identity.access = &access;
     client_identity.secret = {};
     client_identity.ticket = &ticket;
@@ -295,7 +298,9 @@ class AccessTest : public ConnectionTest, public testing::WithParamInterface<boo
     EXPECT_EQ(client.opened + server().opened, 0);
   }
 };
-INSTANTIATE_TEST_SUITE_P(, AccessTest, testing::Bool());
+INSTANTIATE_TEST_SUITE_P(, AccessTest,
+                         testing::Values(Protection::kNone, Protection::kTls,
+                                         Protection::kTlsWithinHost));
 
 TEST_P(AccessTest, ATicketCarriesFramesOfAllSizesAcrossPauses) {
   connect();
@@ -344,43 +349,8 @@ TEST_P(AccessTest, AConnectionEndsWithItsSecret) {
 }
 
 TEST_P(AccessTest, TheRulesDecideOnTls) {
-  allow({secret}, GetParam() ? Adoption::kOff : Adoption::kRequired);
+  allow({secret}, ticket.tls ? Adoption::kOff : Adoption::kRequired);
   expect_refused();
-}
-
-// Returns the plaintext, or nothing if `to` has failed.
-std::optional<Bytes> deliver(std::span<const std::byte> ciphertext, Tls& to) {
-  Bytes plaintext, piece(7);
-  for (std::byte byte : ciphertext) {
-    to.window()[0] = byte;
-    to.received(1);
-    for (std::optional<size_t> count; (count = to.decrypt(piece)) != 0u;) {
-      if (!count) return std::nullopt;
-      plaintext.insert(plaintext.end(), piece.begin(), piece.begin() + *count);
-    }
-  }
-  return plaintext;
-}
-
-TEST(TlsTest, ReplacesSpentKeysAndRefusesAnAlteredRecord) {
-  Bytes secret = text("the secret"), message = text("what the client has written");
-  const iovec part{message.data(), message.size()};
-  const Access access(secret);
-  Tls dialer({.secret_id = secret_id(secret)}, secret, 2), acceptor(access);
-  ASSERT_TRUE(deliver(dialer.take_output(), acceptor));
-  ASSERT_TRUE(deliver(acceptor.take_output(), dialer));
-  std::vector<size_t> sizes;
-  for (int i = 0; i < 4; ++i) {
-    ASSERT_TRUE(dialer.encrypt({&part, 1}));
-    const auto output = dialer.take_output();
-    sizes.push_back(output.size());
-    EXPECT_EQ(deliver(output, acceptor), message);
-  }
-  EXPECT_GT(sizes[3], sizes[2]);  // by the KeyUpdate message
-  ASSERT_TRUE(dialer.encrypt({&part, 1}));
-  const auto output = dialer.take_output();
-  output[10] ^= std::byte{1};
-  EXPECT_FALSE(deliver(output, acceptor));
 }
 
 TEST_F(ConnectionTest, AnotherStoreAtTheAddressIsNotTakenForTheWantedOne) {

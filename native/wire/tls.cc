@@ -1,4 +1,4 @@
-// See tls.h. OpenSSL reads and writes the two buffers through a BIO of our own.
+// See tls.h. libssl reads and writes the handshake's buffers through a BIO of our own.
 #include "native/wire/tls.h"
 
 #include <openssl/err.h>
@@ -7,13 +7,12 @@
 #include <algorithm>
 #include <cassert>
 #include <cstring>
+#include <string_view>
+#include <utility>
 
 namespace curve::wire {
 namespace {
 
-constexpr size_t kRecordBytes = SSL3_RT_MAX_PLAIN_LENGTH;
-constexpr size_t kInputBytesMax = 256 << 10;
-constexpr size_t kOutputKeptBytesMax = 4 << 20;
 constexpr char kCipherName[] = "TLS_AES_128_GCM_SHA256";
 constexpr unsigned char kCipherId[] = {0x13, 0x01};
 
@@ -29,22 +28,37 @@ SSL_SESSION* session_with(SSL* ssl, const Key& key) {
   return nullptr;
 }
 
+// The name holds both addresses and ports, so a proxy or a translation between the ends makes them
+// disagree, and keeps the encryption on.
+std::string local_protocol_of(const Route& route) {
+  const auto host = [](std::string_view address) { return address.substr(0, address.rfind(':')); };
+  if (host(route.dialer) != host(route.acceptor)) return "";
+  return "curve-local " + route.dialer + " " + route.acceptor;
+}
+
+// The list of RFC 7301 section 3.1 with this one protocol.
+std::vector<unsigned char> offer_of(const std::string& protocol) {
+  const std::string list = static_cast<char>(protocol.size()) + protocol;
+  return {list.begin(), list.end()};
+}
+
+size_t take(std::span<const std::byte>& from, std::span<std::byte> into) {
+  const size_t count = std::min(from.size(), into.size());
+  std::copy_n(from.begin(), count, into.begin());
+  from = from.subspan(count);
+  return count;
+}
+
 }  // namespace
 
 struct Tls::Callbacks {
   static Tls& of(BIO* bio) { return *static_cast<Tls*>(BIO_get_data(bio)); }
 
   static int read(BIO* bio, char* into, size_t wanted, size_t* count) {
-    std::span<const std::byte>& unread = of(bio).unread_;
     BIO_clear_retry_flags(bio);
-    *count = std::min(wanted, unread.size());
-    if (*count == 0) {
-      BIO_set_retry_read(bio);
-      return 0;
-    }
-    std::memcpy(into, unread.data(), *count);
-    unread = unread.subspan(*count);
-    return 1;
+    *count = take(of(bio).unread_, std::as_writable_bytes(std::span(into, wanted)));
+    if (*count == 0) BIO_set_retry_read(bio);
+    return *count > 0;
   }
 
   static int write(BIO* bio, const char* from, size_t size, size_t* count) {
@@ -75,6 +89,29 @@ struct Tls::Callbacks {
     return *session != nullptr;
   }
 
+  static int select_protocol(SSL* ssl, const unsigned char** chosen, unsigned char* chosen_size,
+                             const unsigned char* offer, unsigned offer_size, void*) {
+    const std::string& protocol = of(SSL_get_rbio(ssl)).local_protocol_;
+    if (protocol.empty() || !std::ranges::equal(std::span(offer, offer_size), offer_of(protocol)))
+      return SSL_TLSEXT_ERR_NOACK;
+    *chosen = offer + 1;
+    *chosen_size = offer[0];
+    return SSL_TLSEXT_ERR_OK;
+  }
+
+  // libssl gives out the traffic secrets only as lines of the key log: LABEL RANDOM SECRET.
+  static void keep_secret(const SSL* ssl, const char* text) {
+    const std::string_view line(text);
+    const bool is_dialers = line.starts_with("CLIENT_TRAFFIC_SECRET_0 ");
+    if (!is_dialers && !line.starts_with("SERVER_TRAFFIC_SECRET_0 ")) return;
+    base::Digest secret;
+    size_t size = 0;
+    if (!OPENSSL_hexstr2buf_ex(secret.data(), secret.size(), &size, text + line.rfind(' ') + 1, 0))
+      return;
+    Tls& tls = of(SSL_get_rbio(ssl));
+    if (size == secret.size()) (is_dialers ? tls.dialer_secret_ : tls.acceptor_secret_) = secret;
+  }
+
   static BIO_METHOD* create_method() {
     BIO_METHOD* method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "curve");
     if (!method) return nullptr;
@@ -95,19 +132,30 @@ struct Tls::Callbacks {
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_psk_use_session_callback(context, offer_key);
     SSL_CTX_set_psk_find_session_callback(context, find_key);
+    SSL_CTX_set_alpn_select_cb(context, select_protocol, nullptr);
+    SSL_CTX_set_keylog_callback(context, keep_secret);
     return context;
   }
 };
 
-Tls::Tls(const Claims& claims, std::span<const std::byte> key, uint64_t records_per_key)
-    : claims_(claims), key_(tls_key(key)), records_per_key_(records_per_key) {
+Tls::Tls(const Claims& claims, std::span<const std::byte> key, const Route& route,
+         uint64_t records_per_key)
+    : claims_(claims),
+      key_(tls_key(key)),
+      local_protocol_(local_protocol_of(route)),
+      records_per_key_(records_per_key) {
   if (!open()) return;
+  if (!local_protocol_.empty()) {
+    const std::vector<unsigned char> offer = offer_of(local_protocol_);
+    SSL_set_alpn_protos(ssl_, offer.data(), static_cast<unsigned>(offer.size()));
+  }
   SSL_set_verify(ssl_, SSL_VERIFY_PEER, nullptr);  // no authority is trusted, so no certificate is
   SSL_set_connect_state(ssl_);
   continue_handshake();
 }
 
-Tls::Tls(const Access& access) : access_(&access) {
+Tls::Tls(const Access& access, const Route& route)
+    : access_(&access), local_protocol_(local_protocol_of(route)) {
   if (open()) SSL_set_accept_state(ssl_);
 }
 
@@ -131,81 +179,64 @@ bool Tls::open() {
 
 // This avoids SSL_get_error(), which would blame this connection for an error that other code has
 // left in the thread's queue.
-void Tls::check(int result) {
-  if (result == 1 || (SSL_want_read(ssl_) && unread_.empty())) return;
-  const char* reason = ERR_reason_error_string(ERR_peek_last_error());
-  problem_ = reason ? reason : "the peer has ended TLS";
-  ERR_clear_error();
-}
-
 void Tls::continue_handshake() {
-  const int result = SSL_do_handshake(ssl_);
-  check(result);
-  if (result == 1 && !SSL_session_reused(ssl_)) problem_ = "the peer has not used the key";
-  if (result != 1 && handshake_bytes_ > kUnauthenticatedBytesMax)
+  if (SSL_do_handshake(ssl_) == 1) return establish();
+  if (!SSL_want_read(ssl_) || !unread_.empty()) {
+    const char* reason = ERR_reason_error_string(ERR_peek_last_error());
+    problem_ = reason ? reason : "the peer has ended TLS";
+    ERR_clear_error();
+  }
+  if (handshake_bytes_ > kUnauthenticatedBytesMax)
     problem_ = "too many bytes before the handshake ended";
-  established_ = result == 1 && !problem_;
 }
 
-// The buffer grows with the load, so that idle connections stay small.
+// libssl does not read ahead, and sends no session tickets here, so no record has used the traffic
+// secrets yet.
+void Tls::establish() {
+  if (!SSL_session_reused(ssl_) || !dialer_secret_ || !acceptor_secret_) {
+    problem_ = "the peer has not used the key";
+    return;
+  }
+  const unsigned char* protocol = nullptr;
+  unsigned size = 0;
+  SSL_get0_alpn_selected(ssl_, &protocol, &size);
+  if (local_protocol_.empty() ||
+      local_protocol_ != std::string_view(reinterpret_cast<const char*>(protocol), size)) {
+    writer_.emplace(access_ ? *acceptor_secret_ : *dialer_secret_, records_per_key_);
+    reader_.emplace(access_ ? *dialer_secret_ : *acceptor_secret_, std::exchange(unread_, {}));
+  }
+  SSL_free(std::exchange(ssl_, nullptr));
+  established_ = true;
+}
+
 std::span<std::byte> Tls::window() {
-  assert(unread_.empty());
-  if (established_ && input_was_full_) input_.resize(std::min(input_.size() * 4, kInputBytesMax));
-  return input_;
+  assert(unread_.empty() && !is_bypassed());
+  return reader_ ? reader_->window() : input_;
 }
 
 void Tls::received(size_t bytes) {
+  if (reader_) return reader_->received(bytes);
   unread_ = std::span(input_).first(bytes);
-  input_was_full_ = bytes == input_.size();
-  if (!established_) handshake_bytes_ += bytes;
+  handshake_bytes_ += bytes;
 }
 
 std::optional<size_t> Tls::decrypt(std::span<std::byte> into) {
   if (!problem_ && !established_) continue_handshake();
-  size_t count = 0;
-  if (!problem_ && established_ && (!unread_.empty() || SSL_pending(ssl_) > 0))
-    check(SSL_read_ex(ssl_, into.data(), into.size(), &count));
-  return problem_ ? std::nullopt : std::optional(count);
+  if (problem_) return std::nullopt;
+  if (!reader_) return established_ ? take(unread_, into) : 0;
+  const std::optional<size_t> count = reader_->decrypt(into);
+  problem_ = reader_->problem();
+  return count;
 }
 
-void Tls::write_record(std::span<const std::byte> plaintext) {
-  if (problem_) return;
-  const bool key_is_spent = ++records_ % records_per_key_ == 0;
-  size_t count = 0;
-  if ((key_is_spent && !SSL_key_update(ssl_, SSL_KEY_UPDATE_NOT_REQUESTED)) ||
-      !SSL_write_ex(ssl_, plaintext.data(), plaintext.size(), &count)) {
-    problem_ = "a record cannot be encrypted";
-    ERR_clear_error();
-  }
-}
-
-// Small parts are gathered into full records, because each record has a fixed cost.
-bool Tls::encrypt(std::span<const iovec> parts) {
-  assert(established_);
-  std::array<std::byte, kRecordBytes> record;
-  size_t filled = 0;
-  for (const iovec& part : parts) {
-    std::span rest(static_cast<const std::byte*>(part.iov_base), part.iov_len);
-    while (!rest.empty()) {
-      const size_t count = std::min(rest.size(), kRecordBytes - filled);
-      if (count == kRecordBytes) {
-        write_record(rest.first(count));
-      } else {
-        std::memcpy(record.data() + filled, rest.data(), count);
-        filled = (filled + count) % kRecordBytes;
-        if (filled == 0) write_record(record);
-      }
-      rest = rest.subspan(count);
-    }
-  }
-  if (filled > 0) write_record(std::span(record).first(filled));
-  return !problem_;
+std::optional<std::span<std::byte>> Tls::encrypt(std::span<const iovec> parts) {
+  const auto records = writer_->encrypt(parts);
+  if (!records) problem_ = "a record cannot be encrypted";
+  return records;
 }
 
 std::span<std::byte> Tls::take_output() {
-  if (taken_.capacity() > kOutputKeptBytesMax) taken_ = std::vector<std::byte>();
-  taken_.clear();
-  taken_.swap(output_);
+  taken_ = std::exchange(output_, {});
   return taken_;
 }
 
