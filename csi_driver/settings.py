@@ -62,7 +62,7 @@ class CsiSettings(ServiceSettings):
         "NVMe devices for missing paths, and Pods for lost devices.",
     )
     sync_before_snapshots: bool = Field(
-        False,
+        True,
         description="Write out a volume's mounted file system before each snapshot or clone of it. "
         "The snapshot waits up to 3 s for that.",
     )

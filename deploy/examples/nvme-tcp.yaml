@@ -1,5 +1,5 @@
 # A claim that the node's kernel attaches over NVMe/TCP, so that no process of Curve on that node
-# handles its I/O. The chart needs `gateways.enabled: true`, and the nodes need the kernel module
+# handles its I/O. The chart needs its gateways, and the nodes need the kernel module
 # nvme-tcp (docs/guides/kubernetes-using.md).
 apiVersion: storage.k8s.io/v1
 kind: StorageClass

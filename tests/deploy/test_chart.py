@@ -20,7 +20,7 @@ from curve_py.types import log_bytes
 
 CURVE_AS_DEFAULT = [{"name": "c", "default": True, "fsType": "xfs", "reclaimPolicy": "Delete"}]
 ZONES = [{"name": name, "nodeSelector": {"zone": name}} for name in "abc"]
-GATEWAYS = {"gateways": {"enabled": True}}
+GATEWAYS = {"gateways": {"enabled": True, "allowedNetworks": ["10.0.0.0/24"]}}
 BACKUPS = {"url": "s3://b/p?endpoint=http://s3:9000&region=r"}
 MONITORED = {"podMonitor": {"enabled": True}, "prometheusRule": {"enabled": True}}
 
@@ -85,6 +85,7 @@ def test_the_servers_claims_name_the_host_class_even_if_curve_is_the_default():
         ({"chunkserver": {"checksumCacheBytes": -1}}, "Give at least 16MiB"),
         ({"chunkserver": {"checksumCacheBytes": "much"}}, "checksumCacheBytes"),
         ({"gateways": {"replicas": 0}}, "replicas"),
+        ({"gateways": {"enabled": True}}, "needs gateways.allowedNetworks"),
         ({"gateways": {"allowedNetworks": ["10.0.0.1"]}}, "allowedNetworks"),
         (
             {"monitoring": {"prometheusRule": {"enabled": True, "disabledAlerts": ["Typo"]}}},
@@ -228,7 +229,7 @@ def test_the_values_of_a_release_are_enough(tmp_path, version):
     assert render(chart=chart, apis=SNAPSHOT_APIS)[key] == render(apis=SNAPSHOT_APIS)[key]
     key = ("StatefulSet", "curve-gateway")
     assert key not in objects
-    gateways = {"gateways": {"enabled": True, "besideClients": False}} | alike
+    gateways = {"gateways": GATEWAYS["gateways"] | {"besideClients": False}} | alike
     assert render(gateways, chart=chart)[key] == render(gateways)[key]
     backups = {"backups": BACKUPS} | alike
     old, new = (render(backups, chart=c, apis=SNAPSHOT_APIS) for c in (chart, CHART))
@@ -278,7 +279,7 @@ def test_every_pod_takes_pull_secrets_tolerations_and_a_node_selector():
     place = {"nodeSelector": {"role": "storage"}, "tolerations": [{"key": "storage"}]}
     controller = {"controller" + key[0].upper() + key[1:]: value for key, value in place.items()}
     values = dict.fromkeys(("metaserver", "chunkserver", "operator", "shares", "workers"), place)
-    values["gateways"] = place | {"enabled": True}
+    values["gateways"] = place | GATEWAYS["gateways"]
     values |= {"csi": place | controller, "imagePullSecrets": ["one", {"name": "two"}]}
     for name, pod in pods(render(values)).items():
         assert pod["imagePullSecrets"] == [{"name": "one"}, {"name": "two"}], name
@@ -377,7 +378,7 @@ def test_share_servers_tolerate_the_taints_of_storage_nodes_that_have_an_agent()
 
 def test_gateways_are_optional_and_replaced_one_at_a_time():
     assert not [name for _, name in render() if "gateway" in name]
-    objects = render({"gateways": {"enabled": True, "replicas": 3}})
+    objects = render({"gateways": GATEWAYS["gateways"] | {"replicas": 3}})
     for name in (f"curve-gateway-{number}" for number in range(3)):
         assert list(objects["Service", name]["spec"]["selector"].values()) == [name]
     gateways = objects["StatefulSet", "curve-gateway"]
@@ -400,9 +401,11 @@ def test_a_gateway_advertises_the_address_of_its_service(ip, host, anywhere):
     assert f"--nvme-listen {anywhere}:4420 --nvme-advertise {host}:4420" in flags
 
 
-def test_the_nvme_port_can_be_closed_to_other_networks():
+def test_the_nvme_port_is_closed_to_other_networks():
     key = ("NetworkPolicy", "curve-gateway")
-    assert key not in render(GATEWAYS)
+    assert key not in render()
+    with_cilium = render({"gateways": {"enabled": True}, "networkPolicy": {"cilium": True}})
+    assert with_cilium[key]["spec"]["ingress"] == [{"ports": [{"port": 7701}]}]
     policy = render({"gateways": {"enabled": True, "allowedNetworks": ["fd00::/64"]}})[key]
     assert policy["spec"]["ingress"] == [
         {"ports": [{"port": 4420}], "from": [{"ipBlock": {"cidr": "fd00::/64"}}]},
@@ -572,7 +575,7 @@ def test_the_locality_of_each_pool_reaches_the_job(given, flags):
 
 
 def test_clients_without_an_agent_name_their_node():
-    found = pods(render({"gateways": {"enabled": True}}))
+    found = pods(render(GATEWAYS))
     host = {"name": "CURVE_HOST", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}
     for name in ("curve-gateway", "curve-worker"):
         assert host in found[name]["containers"][0]["env"]

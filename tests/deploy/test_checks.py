@@ -16,7 +16,7 @@ from csi_driver.operator.managed_nodes import NETWORK_PROVISIONERS
 from csi_driver.operator.node_life import MANAGED_LABEL, MANAGERS, OWN_MACHINE, NodeState, admits
 from csi_driver.operator.node_probe import UNFIT
 
-GATEWAYS = {"gateways": {"enabled": True}}
+GATEWAYS = {"gateways": {"enabled": True, "allowedNetworks": ["10.0.0.0/24"]}}
 
 
 def plan_of(objects, pod="curve-operator"):
@@ -111,7 +111,8 @@ def test_gke_gets_a_quota_for_every_priority_class():
 @pytest.mark.parametrize(
     ("values", "ports"),
     [
-        (GATEWAYS, set()),  # A policy would close all other ports.
+        ({}, set()),  # A policy would close all other ports.
+        ({"gateways": {"enabled": True}}, {"4420"}),
         ({"gateways": {"enabled": True, "allowedNetworks": ["10.0.0.0/8"]}}, {"4420"}),
         ({"networkPolicy": {"enabled": True, "clientNetworks": ["10.0.0.0/8"]}}, {"7101", "7401"}),
     ],

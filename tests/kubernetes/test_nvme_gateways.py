@@ -19,7 +19,7 @@ GATEWAYS = ("statefulset/curve-gateway", "-n", NAMESPACE)
 @pytest.fixture
 def gateways(curve):
     upgrade = ("upgrade", RELEASE, curve.chart, "-n", NAMESPACE, "--reuse-values", "--timeout=15m")
-    curve.helm(*upgrade, "--set=gateways.enabled=true")
+    curve.helm(*upgrade, "--set=gateways.enabled=true,gateways.allowedNetworks={0.0.0.0/0}")
     curve.wait_for_chart()
     yield
     curve.kubectl("delete", "storageclass", "curve-nvme", "--ignore-not-found")

@@ -22,8 +22,7 @@ security:
   # `true` makes the cluster strict and `false` opens it, both without downtime. With `auto`, a new
   # cluster is strict unless `existingSecret` exists, and an existing cluster stays as it is.
   strict: auto
-  # Encrypt data and replication with TLS. With `auto`, it is off in a new cluster, and an existing
-  # cluster stays as it is.
+  # Encrypt data and replication with TLS. With `auto`, it is on in a strict cluster.
   dataTls: auto
   # A Secret of type `kubernetes.io/tls` with the certificate and key of your own CA. The cluster
   # follows its changes. Empty: the operator creates a CA.
@@ -43,7 +42,7 @@ networkPolicy:
   clientNetworks: []
   # The NetworkPolicy peers that may reach metrics, the REST API and the dashboard. Empty: all.
   httpFrom: []
-  # Also admit all nodes as clients by CiliumNetworkPolicies, here and with `gateways.allowedNetworks`.
+  # Also admit all nodes as clients by CiliumNetworkPolicies, here and at the gateways.
   # `auto` does so if the cluster has that CRD.
   cilium: auto
 
@@ -168,9 +167,8 @@ pool:
 pools: []
 
 operator:
-  # Fence a node that has stopped reporting, and let its Pods start elsewhere. With `auto`, this is on
-  # unless the installation is older than this setting.
-  nodeFailover: auto
+  # Fence a node that has stopped reporting, and let its Pods start elsewhere.
+  nodeFailover: true
   # Delete a Pod whose device is lost, so that its controller replaces it. `auto` follows `nodeFailover`.
   replacePods: auto
   # Replace the servers of nodes that are deleted or about to be.
@@ -260,9 +258,8 @@ snapshots:
   # Run the snapshotter, which serves VolumeSnapshots. It waits while the cluster has no snapshot
   # CRDs. Clones of claims and scheduled snapshots do not need it.
   enabled: true
-  # Sync a mounted file system before each snapshot, for up to 3 s. With `auto`, this is on unless the
-  # installation is older than this setting.
-  syncFirst: auto
+  # Sync a mounted file system before each snapshot, for up to 3 s.
+  syncFirst: true
   # Also serve VolumeGroupSnapshots. Install their CRDs (`v1beta2`) first, because the snapshotter
   # otherwise waits for them and takes no snapshots at all.
   groups: false
@@ -373,8 +370,8 @@ gateways:
   replicas: 2
   # The same as `chunkserver.besideClients`, for the gateways.
   besideClients: auto
-  # The networks from which nodes reach Pods, such as `[10.0.0.0/24]`. A NetworkPolicy then closes
-  # the NVMe port to all others. Empty: no policy.
+  # The networks from which nodes reach Pods, such as `[10.0.0.0/24]`. A NetworkPolicy closes the
+  # NVMe port to all others. Required, except with Cilium or `networkPolicy.clientNetworks`.
   allowedNetworks: []
   # Priority class of the gateways.
   priorityClassName: system-cluster-critical

@@ -221,17 +221,6 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- with dig .key .default (default dict .values) }}priorityClassName: {{ quote . }}{{ end -}}
 {{- end -}}
 
-{{/* "true" unless the installation began with a version before 0.3.0, whose behaviour then stays. */}}
-{{- define "curve.hasNewDefaults" -}}
-{{- $existing := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-metaserver" (include "curve.name" .)) -}}
-{{- if $existing }}{{ dig "metadata" "annotations" "curve.storage/new-defaults" "" $existing }}{{ else }}true{{ end -}}
-{{- end -}}
-
-{{/* "true" if `value` is true, or is `auto` or missing in an installation with the new defaults. */}}
-{{- define "curve.isOn" -}}
-{{- if kindIs "bool" .value }}{{ if .value }}true{{ end }}{{ else }}{{ include "curve.hasNewDefaults" .root }}{{ end -}}
-{{- end -}}
-
 {{/* Of the operator and the Jobs. By default they may run wherever the metaservers may. */}}
 {{- define "curve.operatorScheduling" -}}
 {{- $operator := default dict .Values.operator -}}

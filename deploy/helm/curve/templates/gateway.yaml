@@ -147,24 +147,4 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: {{- toYaml $selector | nindent 6 }}
-{{- with $gateways.allowedNetworks }}
----
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  name: {{ $name }}-gateway
-  namespace: {{ $.Release.Namespace }}
-  labels: {{- include "curve.labels" $ | nindent 4 }}
-spec:
-  podSelector:
-    matchLabels: {{- toYaml $selector | nindent 6 }}
-  policyTypes: [Ingress]
-  ingress:
-    - ports: [{ port: 4420 }]
-      from:
-        {{- range . }}
-        - ipBlock: { cidr: {{ quote . }} }
-        {{- end }}
-    - ports: [{ port: 7701 }]
-{{- end }}
 {{- end }}

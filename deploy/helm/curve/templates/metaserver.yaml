@@ -42,7 +42,6 @@ metadata:
   labels: {{- include "curve.labels" . | nindent 4 }}
   annotations:
     curve.storage/values-digest: {{ include "curve.valuesDigest" . | quote }}
-    curve.storage/new-defaults: {{ include "curve.hasNewDefaults" . | quote }}
     curve.storage/shared-nodes: {{ $sharedNodes | quote }}
 spec:
   serviceName: {{ $name }}-metaserver

@@ -1,6 +1,11 @@
 {{- $policy := default dict .Values.networkPolicy -}}
-{{- if $policy.enabled }}
+{{- $gateways := include "curve.gateways" . | fromYaml -}}
+{{- $hasCilium := kindIs "bool" $policy.cilium | ternary $policy.cilium (.Capabilities.APIVersions.Has "cilium.io/v2/CiliumNetworkPolicy") -}}
+{{- /* For each component, the peers that each port admits. An empty list admits everyone. */}}
+{{- $ports := dict }}
+{{- $http := list }}
 {{- $release := dict "app.kubernetes.io/name" "curve" "app.kubernetes.io/instance" .Release.Name }}
+{{- if $policy.enabled }}
 {{- $own := dict "podSelector" (dict "matchLabels" $release) }}
 {{- $metaservers := list (dict "podSelector" (dict "matchLabels" (merge (dict "app.kubernetes.io/component" "metaserver") $release))) }}
 {{- /* No selector matches a Pod on the host's network, so only addresses can admit the agents. */}}
@@ -10,16 +15,24 @@
 {{- else }}
 {{- fail "networkPolicy.enabled needs networkPolicy.clientNetworks, because the agents use the host's network. List the networks from which nodes reach Pods." }}
 {{- end }}
-{{- /* An empty list admits everyone. */}}
-{{- $http := list }}
 {{- with $policy.httpFrom }}{{ $http = prepend . $own }}{{ end }}
-{{- $ports := dict "metaserver" (dict "7101" $clients "7201" $metaservers "7301" $http) "chunkserver" (dict "7401" $clients "7501" $metaservers "7601" $http) }}
+{{- $ports = dict "metaserver" (dict "7101" $clients "7201" $metaservers "7301" $http) "chunkserver" (dict "7401" $clients "7501" $metaservers "7601" $http) }}
 {{- $_ := set $ports "worker" (dict "7306" $http) }}
 {{- $_ := set $ports "operator" (dict "7701" $http) }}
 {{- $_ := set $ports "csi-controller" (dict "9808" $http "50051" list) }}
-{{- $gateways := include "curve.gateways" . | fromYaml }}
-{{- if and $gateways.enabled (not $gateways.allowedNetworks) }}
-{{- $_ := set $ports "gateway" (dict "4420" (rest $clients) "7701" $http) }}
+{{- end }}
+{{- /* A Pod can read its node's NVMe names and keys in /sys, so only the network can keep it out. */}}
+{{- if $gateways.enabled }}
+{{- $_ := set $ports "gateway" (dict "7701" $http) }}
+{{- $nodes := list }}
+{{- range $gateways.allowedNetworks | default $policy.clientNetworks }}
+{{- $nodes = append $nodes (dict "ipBlock" (dict "cidr" .)) }}
+{{- end }}
+{{- if $nodes }}
+{{- $_ := set $ports.gateway "4420" $nodes }}
+{{- else if not $hasCilium }}
+{{- fail "gateways.enabled needs gateways.allowedNetworks, or else every Pod could connect to its node's NVMe volumes. List the networks from which nodes reach Pods, with an overlay's tunnel addresses." }}
+{{- end }}
 {{- end }}
 {{- range $component, $rules := $ports }}
 ---
@@ -41,11 +54,9 @@ spec:
       {{- end }}
     {{- end }}
 {{- end }}
-{{- end }}
-{{- if kindIs "bool" $policy.cilium | ternary $policy.cilium (.Capabilities.APIVersions.Has "cilium.io/v2/CiliumNetworkPolicy") }}
+{{- if $hasCilium }}
 {{- $ports := empty $policy.enabled | ternary dict (dict "metaserver" "7101" "chunkserver" "7401") }}
-{{- $gateways := include "curve.gateways" . | fromYaml }}
-{{- if and $gateways.enabled (or $policy.enabled $gateways.allowedNetworks) }}{{ $_ := set $ports "gateway" "4420" }}{{ end }}
+{{- if $gateways.enabled }}{{ $_ := set $ports "gateway" "4420" }}{{ end }}
 {{- range $component, $port := $ports }}
 ---
 # By default, Cilium matches no ipBlock to the address of a node.

@@ -170,8 +170,8 @@ spec:
             - name: NODE_NAME
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - { name: ZONE, value: {{ .name | quote }} }
-            {{- if include "curve.isOn" (dict "root" $ "value" (default dict $.Values.snapshots).syncFirst) }}
-            - { name: CURVE_SYNC_BEFORE_SNAPSHOTS, value: "true" }
+            {{- if eq "false" (toString (default dict $.Values.snapshots).syncFirst) }}
+            - { name: CURVE_SYNC_BEFORE_SNAPSHOTS, value: "false" }
             {{- end }}
           securityContext:
             privileged: true   # mounts that the kubelet sees

@@ -13,7 +13,7 @@
 {{- fail (printf "The policy %s needs either `all: true`, or some of pools, namespaces and labels." .name) }}
 {{- end }}
 {{- end }}
-{{- $failover := include "curve.isOn" (dict "root" . "value" (default dict .Values.operator).nodeFailover) }}
+{{- $failover := ne "false" (toString (default dict .Values.operator).nodeFailover) }}
 {{- $replacesPods := (default dict .Values.operator).replacePods }}
 {{- if not (kindIs "bool" $replacesPods) }}{{ $replacesPods = $failover }}{{ end }}
 # Keeps the keyring, provisions host directories, lets the cluster form once, restarts the servers
