@@ -16,7 +16,7 @@ from curve_py.access.keyring import Adoption, Authority, Keyring, Step
 @dataclass(frozen=True, slots=True)
 class Wanted:
     strict: bool | None = None  # None: as it is
-    data_tls: bool | None = None
+    data_tls: bool | None = None  # None: on in a strict cluster, and as it is in an open one
     ca_secret: str = ""
     secret_rotation: int = 0
     ca_rotation: int = 0
@@ -38,6 +38,8 @@ def planned(kept: Kept, wanted: Wanted, users_authority: Authority | None) -> Ke
     access = keyring.access + left.count(Step.RAISE_ACCESS) - left.count(Step.LOWER_ACCESS)
     is_heading_there = access == (Adoption.REQUIRED if wanted.strict else Adoption.USED)
     goal = steps.Goal(None if is_heading_there else wanted.strict, wanted.data_tls)
+    if wanted.data_tls is None and wanted.strict is not False and steps.heads_for_strict(keyring):
+        goal = replace(goal, data_tls=True)
     if wanted.secret_rotation > kept.secret_rotation and Step.DROP_SECRET not in left:
         goal = replace(goal, new_secret=True)
         kept = replace(kept, secret_rotation=wanted.secret_rotation)

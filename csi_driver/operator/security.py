@@ -117,7 +117,7 @@ class Security:
             )
         if is_new and founding.creates_secret and wanted.strict is not False:
             keyring = steps.new_keyring(
-                data_tls=bool(wanted.data_tls), authority=self._users_authority()
+                data_tls=wanted.data_tls is not False, authority=self._users_authority()
             )
             kept = Kept(replace(keyring, managed=True), wanted.secret_rotation, wanted.ca_rotation)
         else:

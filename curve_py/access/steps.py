@@ -21,12 +21,12 @@ class Goal:
     """What is to change. Even an empty goal makes the cluster ready for keys."""
 
     strict: bool | None = None  # becoming strict also replaces the secret, which nodes have had
-    data_tls: bool | None = None
+    data_tls: bool | None = None  # None: it comes with strictness, and otherwise stays
     new_secret: bool = False
     authority: Authority | None = None
 
 
-def new_keyring(*, data_tls: bool = False, authority: Authority | None = None) -> Keyring:
+def new_keyring(*, data_tls: bool = True, authority: Authority | None = None) -> Keyring:
     """For a new cluster, which is strict from its start."""
     from curve_py.access.certificates import create_authority  # slow, and rarely needed
 
@@ -39,15 +39,29 @@ def new_keyring(*, data_tls: bool = False, authority: Authority | None = None) -
     )
 
 
+def heads_for_strict(keyring: Keyring) -> bool:
+    """Whether the cluster is strict once the remaining steps are taken."""
+    return _final_access(keyring) == Adoption.REQUIRED
+
+
+def _final_access(keyring: Keyring) -> int:
+    left = keyring.steps
+    return keyring.access + left.count(Step.RAISE_ACCESS) - left.count(Step.LOWER_ACCESS)
+
+
 def plan(keyring: Keyring, goal: Goal) -> Keyring:
     """Returns the next generation, with the steps to `goal`, or the same keyring if it needs no
     change. The goal is merged into an unfinished change. Raises ConflictError.
     """
     left = keyring.steps
-    access = keyring.access + left.count(Step.RAISE_ACCESS) - left.count(Step.LOWER_ACCESS)
+    access = _final_access(keyring)
     data_tls = keyring.data_tls + left.count(Step.RAISE_DATA_TLS) - left.count(Step.LOWER_DATA_TLS)
     if goal.strict is not None:
         access = Adoption.REQUIRED if goal.strict else Adoption.USED
+        if goal.strict and not heads_for_strict(keyring):
+            data_tls = Adoption.REQUIRED
+        elif not goal.strict and heads_for_strict(keyring) and not keyring.is_strict:
+            data_tls = min(data_tls, keyring.data_tls)  # it is abandoned with the rest of the way
     if goal.data_tls is not None:
         data_tls = Adoption.REQUIRED if goal.data_tls else Adoption.OFF
     authorities, authority_steps = _plan_authority(keyring, goal.authority)

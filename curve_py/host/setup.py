@@ -92,9 +92,7 @@ class Setup:
             raise ConflictError("This host has not finished leaving its cluster.", _START_OVER)
         self._classes: dict[int, str] = {}  # of the stores that are taken back, by disk number
 
-    def init(
-        self, *, strict: bool = True, data_tls: bool = False, authority: Authority | None = None
-    ) -> Outcome:
+    def init(self, *, strict: bool = True, authority: Authority | None = None) -> Outcome:
         self._check_machine(has_servers=True)
         if self._found and not self._found.is_first:
             raise ExistsError(
@@ -104,9 +102,9 @@ class Setup:
         record = self._record(str(uuid.uuid4()), [])
         if self._has_secret or record.metaserver is not None:
             keyring = Credential.load_for_server(self._layout.secret_file).keyring()
-            _check_unchanged(keyring, strict, data_tls, authority)
+            _check_unchanged(keyring, strict, authority)
         elif strict:
-            keyring = new_keyring(data_tls=data_tls, authority=authority)
+            keyring = new_keyring(authority=authority)
         else:
             keyring = Keyring((secrets.token_bytes(SECRET_BYTES),))
         listen = network.listen_addresses(record.address, METASERVER_PORTS)
@@ -446,13 +444,10 @@ def _check_texts(options: Options) -> None:
             )
 
 
-def _check_unchanged(
-    keyring: Keyring, strict: bool, data_tls: bool, authority: Authority | None
-) -> None:
+def _check_unchanged(keyring: Keyring, strict: bool, authority: Authority | None) -> None:
     """A repeated `curve init` must not seem to apply an option that it cannot apply."""
     for option, differs, verb in (
         ("--open", not strict and keyring.is_strict, "open"),
-        ("--data-tls", data_tls and not keyring.data_tls, "data-tls"),
         ("this CA", authority and authority.certificate not in keyring.trusted, "rotate-ca"),
     ):
         if differs:

@@ -11,7 +11,16 @@ from dataclasses import dataclass, replace
 from curve_py.features import GUARDS, LAYERS, LOADING, PRUNING, stated_log_version, stated_release
 from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
-from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_4, LOG_0_5, LOG_0_6, NEWEST, since
+from metaserver.domain.log_version import (
+    LOG_0_2,
+    LOG_0_3,
+    LOG_0_4,
+    LOG_0_5,
+    LOG_0_6,
+    NEWEST,
+    since,
+    version_of,
+)
 from metaserver.domain.results import Done
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING
@@ -92,27 +101,30 @@ def requiring(features: int, readers_of: int) -> RequireFeatures:
 
 @since(LOG_0_6)
 @dataclass(frozen=True, slots=True)
-class RaiseLog(Command[Done]):
-    """Raises the log to version 13, as any entry of that version does, and changes nothing else."""
+class CompleteUpgrade(Command[Done]):
+    """Raises the log to this release's version, and records that its defaults have been applied."""
 
+    version: int
     request_id: bytes = b""
 
 
-@handles(RaiseLog, NOTHING, fates.REPORTED, QUIET)
-def raise_log(state: MetaState, command: RaiseLog) -> Done:
-    return Done(changed=state.log_version < LOG_0_6)
+@handles(CompleteUpgrade, NOTHING, fates.REPORTED, QUIET)
+def complete_upgrade(state: MetaState, command: CompleteUpgrade) -> Done:
+    known = state.agreement
+    return _put(state, replace(known, completed=max(known.completed, command.version)))
 
 
 def log_awaits_enable(state: MetaState) -> bool:
-    return state.log_version < NEWEST and _founders_mark(state) != FOUNDING_REQUEST_ID
+    return state.agreement.completed < NEWEST and _founders_mark(state) != FOUNDING_REQUEST_ID
 
 
-def founders_version(state: MetaState) -> RequireFeatures | RaiseLog | None:
-    """The command that raises the log to the version of the cluster's founder, if that is known."""
+def founders_version(state: MetaState) -> RequireFeatures | CompleteUpgrade | None:
+    """The command that raises the log to the version of the cluster's founder, if it is due."""
     if _founders_mark(state) == FOUNDING_REQUEST_ID:
-        return RaiseLog()
+        return CompleteUpgrade(NEWEST) if state.agreement.completed < NEWEST else None
     features = automatic_features(state)
-    return requiring(0, readers_of=features) if features else None
+    command = requiring(0, readers_of=features)
+    return command if features and state.log_version < version_of(command) else None
 
 
 @handles(RequireFeatures, NOTHING, fates.REPORTED, QUIET)

@@ -315,7 +315,7 @@ def assemble(
         SecurityCalls(*base, security),
         JoinCalls(*base, keys),
         LoginCalls(replicator, keys, settings.kubernetes_audience, settings.kubernetes_accounts),
-        MemberCalls(*base, membership, listed, node),
+        MemberCalls(*base, membership, listed, node, security.adopt_defaults),
         HistoryCalls(*base, listed, node, reopen),
         HostCalls(*base),
         NameCalls(*base, listed.members),

@@ -40,7 +40,6 @@ from metaserver.domain.cluster import (
     requiring,
 )
 from metaserver.domain.health_view import StoreState
-from metaserver.domain.log_version import version_of
 from metaserver.domain.ports import ChunkserverGateway, UnreachableError
 from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.service.health import Health
@@ -115,9 +114,7 @@ class Features:
     async def _adopt_founders_version(self) -> None:
         """Raises the log version of a new cluster at once, so that later a majority suffices."""
         await self._replicator.watches.servers_until(lambda: self._replicator.state.cluster)
-        if (command := founders_version(self._replicator.state)) is None:
-            return
-        while self._replicator.state.log_version < version_of(command):
+        while (command := founders_version(self._replicator.state)) is not None:
             try:
                 await self._replicator.submit(command)
             except ConflictError:  # a metaserver is older, or has not started yet

@@ -20,6 +20,12 @@ ETH_P_IP = 0x0800
 PATTERN = b"written pattern."
 BLOCK = PATTERN * 256
 BLOCK_COUNT = 32
+WITHIN_HOST = (("off", "127.0.0.1"), ("on", "127.0.0.1"))
+
+
+def send_from(source):
+    route = f"local 127.0.0.1 dev lo table local src {source}"
+    subprocess.run(["ip", "route", "replace", *route.split()], check=True)
 
 
 def capture(cluster, volume):
@@ -52,6 +58,7 @@ def capture(cluster, volume):
 def main(directory):
     assert "UP" not in subprocess.check_output(["ip", "-brief", "link"], text=True), "not apart"
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    send_from("127.0.0.2")  # so the connections seem to leave the host
     running = RunningCluster(directory)
     try:
         running.up("--strict")
@@ -59,7 +66,8 @@ def main(directory):
             cluster.volumes().create("captured", "16MiB")
             with cluster.volumes().open("captured") as volume:
                 seen = [capture(cluster, volume)]
-                for state in ("on", "off"):
+                for state, source in (("off", "127.0.0.2"), ("on", "127.0.0.2"), *WITHIN_HOST):
+                    send_from(source)
                     switch = pool.submit(running.curve, "security", "data-tls", state)
                     while not switch.done():
                         volume.write(1 << 20, data := os.urandom(128 << 10))

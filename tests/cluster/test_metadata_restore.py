@@ -375,7 +375,7 @@ def test_the_copysets_have_lost_their_majority_too(site):
 
 @pytest.mark.long
 def test_a_strict_cluster_comes_back_with_its_keys_after_a_rotation(site, tmp_path):
-    site.up("--data-tls", "--metaservers", "1")
+    site.up("--strict", "--metaservers", "1")
     key, content = tmp_path / "ada.key", b"kept" * KIB
     site.curve("key", "create", "ada", "--role", "admin", "--output", str(key))
     with Cluster.connect(site.directory, secret=key) as client:
@@ -396,7 +396,7 @@ def test_an_old_keyring_cannot_undo_a_security_setting(site, tmp_path):
     secret, old = site.local.directory.secret_file, tmp_path / "old-keyring"
     shutil.copy(Credential.load(secret).file_in_use(), old)
     site.back_up()
-    site.curve("security", "data-tls", "on")
+    site.curve("security", "data-tls", "off")
     site.lose_metaservers()
     config = site.local.directory.config_file("metaserver-1")
     settings = config.read_text()

@@ -183,7 +183,7 @@ def test_a_lost_keyring_neither_opens_the_cluster_nor_passes_for_no_credentials(
     secret = cluster.directory / "secret"
     create_key_file(key)
     try:
-        cluster.up("--data-tls", *SMALL)
+        cluster.up("--strict", *SMALL)
         with cluster.connect() as client:
             data = snapshot_of_new_volume(client, "v")
             client.transfers().wait(client.backups().create("v@now", url, key_file=key).task_id)

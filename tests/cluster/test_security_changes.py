@@ -96,7 +96,7 @@ def assert_refused(servers, secret):
 
 
 def test_the_secret_and_the_certificates_rotate_under_load(servers, tmp_path):
-    servers.up("--data-tls", "--metaservers", "1")
+    servers.up("--strict", "--metaservers", "1")
     key, unused_key = tmp_path / "app.key", tmp_path / "unused.key"
     servers.curve("key", "create", "app", "--role", "admin", "--output", str(key))
     shutil.copy(key, unused_key)
@@ -117,7 +117,7 @@ def test_the_secret_and_the_certificates_rotate_under_load(servers, tmp_path):
 
 
 def test_a_retried_rotation_does_not_conflict_with_itself(servers):
-    servers.up("--data-tls", "--metaservers", "1")
+    servers.up("--strict", "--metaservers", "1")
     with servers.connect() as cluster:
         cluster.security().configure()  # the first change needs all servers
         servers.crash("chunkserver-1")  # so the rotation cannot finish
@@ -148,14 +148,15 @@ def test_one_command_makes_a_busy_cluster_strict(servers):
     try:
         path = node.agent.attach(volume_name="busy").device
         with contextlib.closing(DirectDevice(path)) as device, verified_load(device) as goes_on:
-            assert servers.curve("security", "strict", *laptop)["strict"]
+            status = servers.curve("security", "strict", *laptop)
+            assert (status["strict"], status["data_tls"]) == (True, True)
             goes_on()
             assert_refused(servers, old_secret)
             keys = servers.curve("key", "list", *laptop)["keys"]
             assert [(k["role"], k["subject"]) for k in keys] == [("admin", ""), ("node", "compute")]
             node.kill_worker()
             goes_on()
-            for setting in ("on", "off"):
+            for setting in ("off", "on"):
                 changed = servers.curve("security", "data-tls", setting, *laptop)
                 assert changed["data_tls"] == (setting == "on")
                 goes_on()

@@ -207,16 +207,16 @@ def test_an_open_cluster_sends_no_ticket_in_plaintext(scene, strict):
 
 
 @pytest.mark.long
-def test_a_capture_holds_written_data_only_without_tls(tmp_path):
+def test_data_that_leaves_the_host_is_encrypted_unless_tls_is_off(tmp_path):
     apart = ["unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child"]
     command = [*apart, *module_command("cluster.captured_cluster"), tmp_path]
     said = subprocess.check_output(command, timeout=300)
-    plain, encrypted, plain_again = json.loads(said)
-    for seen in (plain, encrypted, plain_again):
+    by_default, plain, encrypted, _, within_host = states = json.loads(said)
+    for seen in states:
         assert seen["traffic"] >= 3  # to the leader, to a follower at least, and back
-        assert not seen["name"]
-    assert plain["copies"] > 2.9 < plain_again["copies"]
-    assert encrypted["copies"] == 0
+    assert not any(seen["name"] for seen in (by_default, plain, encrypted))
+    assert plain["copies"] > 2.9 < within_host["copies"]
+    assert by_default["copies"] == encrypted["copies"] == 0
 
 
 @pytest.mark.long

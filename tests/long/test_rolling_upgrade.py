@@ -412,6 +412,23 @@ def test_a_rolling_upgrade_with_a_paused_policy_can_be_taken_back(mixed):
     check_content_once_strict(mixed, load, idle_writes)
 
 
+@pytest.mark.parametrize("mixed", ["0.5.0"], indirect=True)
+@pytest.mark.parametrize("setting", ["on", "off"])
+def test_a_strict_cluster_has_tls_for_data_once_its_upgrade_is_complete(mixed, setting):
+    mixed.old_curve("security", "strict")
+    mixed.old_curve("security", "data-tls", setting)
+    load, idle_writes = start_clients(mixed)
+    for name in (*mixed.metaservers, *mixed.chunkservers):
+        restart_in_turn(mixed, name)
+        load.goes_on()
+    assert mixed.curve("security", "status")["data_tls"] == (setting == "on")
+    mixed.curve("feature", "enable")
+    with mixed.connect() as cluster:
+        assert cluster.security().wait().data_tls
+    load.goes_on()
+    check_content_once_strict(mixed, load, idle_writes)
+
+
 def check_the_schedule_still_backs_up(mixed, url):
     since_ms = 1000 * time.time()
     with mixed.connect() as cluster:

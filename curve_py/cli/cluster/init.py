@@ -32,9 +32,6 @@ def run(
     is_open: Annotated[
         bool, typer.Option("--open", help="Admit clients without TLS or keys.")
     ] = False,
-    data_tls: Annotated[
-        bool, typer.Option("--data-tls", help="Also encrypt data and replication.")
-    ] = False,
     ca_cert: CaCertOption = None,
     ca_key: CaKeyOption = None,
     restore: Annotated[
@@ -54,9 +51,9 @@ def run(
     from curve_py.host.setup import Options, Setup
     from curve_py.service.joining import JoinToken
 
-    if is_open and (data_tls or ca_cert or ca_key):
-        raise InvalidError("--open contradicts --data-tls and a CA.", "Leave out --open.")
-    if restore and (is_open or data_tls or ca_cert or ca_key):
+    if is_open and (ca_cert or ca_key):
+        raise InvalidError("--open contradicts a CA.", "Leave out --open.")
+    if restore and (is_open or ca_cert or ca_key):
         raise InvalidError("A restore keeps the security settings.", "Leave those options out.")
     if secret_file and not restore:
         raise InvalidError("A new cluster gets a new secret.", "Leave out --secret-file.")
@@ -77,7 +74,7 @@ def run(
     if restore:
         outcome = setup.init_for_restore(secret_file)
     else:
-        outcome = setup.init(strict=not is_open, data_tls=data_tls, authority=authority)
+        outcome = setup.init(strict=not is_open, authority=authority)
     http_address = listen_addresses(outcome.record.address, METASERVER_PORTS)["http_listen"]
     secret, expiry = load_secret(layout.secret_file), int(time.time()) + seconds
     issued = shared.token_fields(JoinToken.issue(secret, [http_address], expiry))

@@ -57,9 +57,6 @@ def run(
     strict: Annotated[
         bool, typer.Option("--strict", help="Create a cluster that requires TLS and tickets.")
     ] = False,
-    data_tls: Annotated[
-        bool, typer.Option("--data-tls", help="Like --strict, and with TLS for data too.")
-    ] = False,
     json: JsonOption = False,
 ) -> None:
     """Start a cluster on this machine, or those of its services that are not running.
@@ -80,8 +77,8 @@ def run(
         notes = relocate(directory, is_moved=moved)
         for note in notes:
             output.note(note)
-        if strict or data_tls:
-            _require_strict(directory, data_tls=data_tls)
+        if strict:
+            _require_strict(directory)
         description = cluster.describe(metaservers, chunkservers, store_bytes)
         started = cluster.start_missing(description)
         with output.progress() as progress:
@@ -117,15 +114,14 @@ def run(
         _stay(cluster, output)
 
 
-def _require_strict(directory: ClusterDirectory, *, data_tls: bool) -> None:
+def _require_strict(directory: ClusterDirectory) -> None:
     """Gives a new cluster its keyring. Raises ConflictError for an existing one that is weaker."""
     if not directory.exists:
-        write_file(directory.secret_file, new_keyring(data_tls=data_tls))
-    keyring = Credential.load_for_server(directory.secret_file).keyring()
-    if not keyring.is_strict or (data_tls and not keyring.data_tls):
+        write_file(directory.secret_file, new_keyring())
+    if not Credential.load_for_server(directory.secret_file).keyring().is_strict:
         raise ConflictError(
-            "--strict and --data-tls are for a new cluster, and this one exists without them.",
-            "Leave them out, and run `curve security strict` or `curve security data-tls on`.",
+            "--strict is for a new cluster, and this one is open.",
+            "Leave it out, and run `curve security strict`.",
         )
 
 

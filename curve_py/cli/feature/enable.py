@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.access.keyring import Step
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
@@ -19,12 +20,15 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Enable features after an upgrade. This rules out a downgrade."""
+    """Complete an upgrade. This rules out a downgrade."""
+    output = Output(json)
     with Cluster.connect(dir) as cluster:
         cluster.enable_feature(name)
         enabled = cluster.status().features_enabled
+        if Step.RAISE_DATA_TLS in cluster.security().status().steps:
+            output.note("TLS for data is being turned on. Follow it with: curve security status")
     lacked = "them" if name not in (None, NEWEST_LOG) else "them, or the newest format of the log"
-    Output(json).result(
+    output.result(
         {"enabled": enabled},
         f"These features are on: {', '.join(enabled)}.",
         f"There is no way back now to a release that lacks {lacked}.",

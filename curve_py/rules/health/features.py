@@ -71,8 +71,8 @@ def _unused(survey: Survey) -> Iterator[tuple[str, str]]:
     if status.log_awaits_enable and is_on and not any(_metaservers(newest, survey)):
         yield (
             NEWEST_LOG,
-            f"All metaservers read version {newest.log_version} of their log, but it has an older "
-            "one, so the upgrade is not complete.",
+            "All metaservers are upgraded, but the upgrade is not complete. Completing it also "
+            "turns TLS for data on in a strict cluster.",
         )
 
 

@@ -25,6 +25,7 @@ class Agreement:
     log_version: int = 0  # of the log, if above that of release 0.2.0, which stops at this field
     release: str = ""  # set from log version 11 on, because release 0.3.0 stops at this field
     past_0_4: bool = False  # likewise from log version 12 on, for release 0.4.0
+    completed: int = 0  # the log version of the last upgrade that was completed, from 13 on
 
     def __post_init__(self) -> None:
         version = max(self.log_version, stated_log_version(self.required))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any
 
@@ -16,7 +17,7 @@ from curve_py.service.reaching import connection_failures
 from curve_py.volume_map import check_numeric_address, split_address
 from metaserver.adapters import log_version
 from metaserver.api.rpc import ALL, CLUSTER_ADMINS, VIEWERS, Calls, rpc
-from metaserver.domain.cluster import RaiseLog
+from metaserver.domain.cluster import CompleteUpgrade, log_awaits_enable
 from metaserver.domain.event_texts import Text
 from metaserver.domain.ports import NodeView, RaftNode
 from metaserver.features.members.commands import staying_ids
@@ -31,6 +32,7 @@ class MemberCalls(Calls):
     _membership: Membership
     _listed: MemberList
     _node: RaftNode
+    _adopt_defaults: Callable[[], Awaitable[None]]  # those that a new cluster has from its start
 
     @rpc(ALL, on_followers=True)
     async def GetMemberView(self, request: pb.GetMemberViewRequest, _: Any) -> pb.MemberView:
@@ -128,8 +130,11 @@ class MemberCalls(Calls):
         await self._meta.features.require(feature)
         for name in feature_names(self._state.agreement.enabled & ~before):
             await record_change(self._replicator, Text("feature.enable", name))
-        if is_all and self._state.log_version < log_version.LOG_VERSION:
-            await self._replicator.submit(RaiseLog())
+        if is_all and self._state.agreement.completed < log_version.LOG_VERSION:
+            if log_awaits_enable(self._state):
+                await self._replicator.check_readers(log_version.LOG_VERSION)
+                await self._adopt_defaults()
+            await self._replicator.submit(CompleteUpgrade(log_version.LOG_VERSION))
             version = f"log version {self._state.log_version}"
             await record_change(self._replicator, Text("feature.enable", version))
         return Empty()

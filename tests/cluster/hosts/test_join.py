@@ -224,8 +224,8 @@ def test_a_host_without_servers_gets_only_a_key_of_its_own(first, refused, tmp_p
     with Cluster([f"{first.address}:7101"], Credential(first.held())) as cluster:
         cluster.client.call("RegisterNode", RegisterNodeRequest(node_id="busy", zone="z"))
     refused("uses volumes", token=token, name="busy")
-    with pytest.raises(CurveError, match="exists already, without --data-tls"):
-        setup_of(first).init(data_tls=True)
+    with pytest.raises(CurveError, match="exists already, without --open"):
+        setup_of(first).init(strict=False)
 
 
 def test_the_clients_of_a_host_have_its_name_and_zone(first, tmp_path, monkeypatch):
@@ -304,7 +304,7 @@ def test_hosts_join_before_and_after_a_rotation(second, tmp_path, request, is_op
     request.addfinalizer(node.stop)
     (certificate := tmp_path / "ca").write_text(own.certificate)
     (key := tmp_path / "ca.key").write_text(own.private_key)
-    options = ["--open"] if is_open else ["--data-tls", "--ca-cert", certificate, "--ca-key", key]
+    options = ["--open"] if is_open else ["--ca-cert", certificate, "--ca-key", key]
     token = second.set_up("init", *options)["token"]
     second.wait_for_stores(0)
     node.set_up("join", token)

@@ -38,6 +38,15 @@ def check_can_call(caller, server):
     assert not caller.trusted or server.authorities[0].certificate in caller.trusted
 
 
+def test_tls_for_data_comes_and_is_abandoned_with_strictness():
+    begun = plan(BARE, Goal(strict=True))
+    assert finished(begun).data_tls is Adoption.REQUIRED
+    assert finished(plan(begun, Goal(strict=False))).data_tls is Adoption.OFF
+    assert finished(plan(STRICT, Goal(strict=False))).data_tls is Adoption.REQUIRED
+    without = finished(plan(STRICT, Goal(data_tls=False)))
+    assert plan(without, Goal(strict=True)) is without
+
+
 @given(st.lists(GOALS | st.none() | st.none(), min_size=10, max_size=30))
 def test_neighbouring_generations_work_together_whatever_is_asked_meanwhile(goals):
     keyring = BARE

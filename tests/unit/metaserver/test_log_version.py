@@ -12,7 +12,7 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
 from metaserver.adapters import log_version
 from metaserver.domain import machine
-from metaserver.domain.cluster import RaiseLog, RequireFeatures
+from metaserver.domain.cluster import CompleteUpgrade, RequireFeatures
 from metaserver.domain.codec import decode_command, encode_command
 from metaserver.domain.command import Command, declarations
 from metaserver.domain.events import Recorded, Signed
@@ -87,7 +87,7 @@ async def test_the_version_stays_when_its_last_record_is_gone(cluster):
         (RequireFeatures(1), LOG_0_2),
         (RequireFeatures(0, log_version=LOG_0_3), LOG_0_3),
         (RequireFeatures(0, past_0_4=True), LOG_0_5),
-        (RaiseLog(), LOG_0_6),
+        (CompleteUpgrade(LOG_0_6), LOG_0_6),
         (CreateBackup(b"r" * 16, 1, "a@b", 0, Remote("/backups", owner=Owner())), LOG_0_3),
     ],
 )

@@ -32,14 +32,16 @@ def test_the_default_values_change_nothing(kept):
     assert settle(kept, Wanted()) == (kept, [])
 
 
-def test_only_an_explicit_value_turns_data_tls_off():
-    kept, _ = settle(NEW, Wanted(data_tls=True))
-    assert settle(kept, Wanted()) == (kept, [])
-    assert settle(kept, Wanted(data_tls=False))[0].keyring.data_tls is Adoption.OFF
+def test_a_strict_cluster_has_data_tls_unless_its_values_say_otherwise():
+    without, _ = settle(NEW, Wanted(data_tls=False))
+    assert without.keyring.data_tls is Adoption.OFF
+    assert settle(without, Wanted())[0].keyring.data_tls is Adoption.REQUIRED
+    assert settle(without, Wanted(strict=False))[0].keyring.data_tls is Adoption.OFF
+    assert settle(UPGRADED, Wanted(True, data_tls=False))[0].keyring.data_tls is Adoption.OFF
 
 
 def test_becoming_strict_ends_the_secret_that_nodes_had():
-    kept, taken = settle(UPGRADED, Wanted(strict=True, data_tls=True))
+    kept, taken = settle(UPGRADED, Wanted(strict=True))
     assert (kept.keyring.access, kept.keyring.data_tls) == (Adoption.REQUIRED, Adoption.REQUIRED)
     assert UPGRADED.keyring.secret not in kept.keyring.secrets
     assert taken.count(Step.ADD_SECRET) == 1

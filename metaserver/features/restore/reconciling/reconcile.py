@@ -24,7 +24,6 @@ from curve_py.types import copyset_text
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.survey import Survey
-from metaserver.features.members.records import Agreement
 from metaserver.features.restore.reconciling import access
 from metaserver.features.restore.reconciling.changed_volumes import ChangedVolumes
 from metaserver.features.restore.reconciling.copysets import CopysetReconciler
@@ -109,6 +108,6 @@ def _agree(state: MetaState, survey: Survey) -> Iterator[Difference]:
     used = LAYERS.bit if any(contents.layers for contents in survey.contents.values()) else 0
     if any(contents.horizon.version for contents in survey.contents.values()):
         used = sum(feature.bit for feature in FEATURES if feature.bit <= PRUNING.bit)
-    state.agreement = Agreement(required | used, known.enabled | used, known.log_version)
+    state.agreement = replace(known, required=required | used, enabled=known.enabled | used)
     for name in feature_names(required & ~known.required):
         yield Difference("feature_enabled", name, f"The feature '{name}' was enabled.")
