@@ -37,6 +37,8 @@ class Attachments:
         on_change: Callable[[], None],
         *,
         steal: bool = False,
+        spares_others: bool = False,
+        raw: bool = False,
         published: bool = False,
         migrate: bool = False,
     ) -> AsyncVolume:
@@ -49,7 +51,15 @@ class Attachments:
         if not steal and not published:
             await self._check_other_agents(record)
         identity = self._identity
-        request = attach_request("", mode, identity.holder, not steal, migrate, identity.node_id)
+        request = attach_request(
+            "",
+            mode,
+            identity.holder,
+            steal=steal and not spares_others,
+            raw=raw,
+            migrate=migrate,
+            node_id=identity.node_id,
+        )
         request.volume_id = record.volume_id
         # Who goes on with an attachment leaves the content as it was when that was made: a
         # published volume that is new stays new. It is let in by `continues` alone.

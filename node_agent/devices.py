@@ -45,6 +45,8 @@ from curve_py.linux.read_ahead import parse_read_ahead, read_ahead_of, set_read_
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto import meta_pb2
 from curve_py.records.volumes import VolumeInfo
+from curve_py.rules.encryption import encrypted_refusal
+from curve_py.types import ENCRYPTED_LABEL
 from node_agent import partitions
 from node_agent.attachments import Attachments
 from node_agent.fuse_kind import FuseKind
@@ -112,6 +114,8 @@ class Devices:
             )
         if volume.is_snapshot:
             request.read_only, request.shared = True, False
+        if not request.HasField("raw"):  # a CSI plugin before version 0.6.0 checks that itself
+            request.raw = request.published
         self._records.check(volume.uuid)
         self._attachments.check_publication(volume, request)
         async with self._exclusively(volume.id):
@@ -121,6 +125,8 @@ class Devices:
             if known is not None and known.state == pb.DEVICE_STATE_LOST:
                 await self._end(known, force=False)
             elif known is not None:
+                if ENCRYPTED_LABEL in volume.labels.items() and not request.raw:
+                    raise encrypted_refusal(volume.name)  # no metaserver sees this request
                 self._check_same(known, request)
             if known is None or known.state == pb.DEVICE_STATE_LOST:
                 known = await self._make(volume, request)
@@ -324,6 +330,8 @@ class Devices:
             record,
             lambda: self._changed(volume.id),
             steal=request.steal,
+            spares_others=request.spares_others,
+            raw=request.raw,
             published=request.published,
             migrate=request.migrate,
         )

@@ -198,7 +198,8 @@ class Persistence:
         device = next((d for d in self._devices.messages() if d.volume_uuid == uuid), None)
         if device is None:
             fields = {key: value for key, value in asdict(entry).items() if key != "name"}
-            device = await self._devices.attach(pb.AttachDeviceRequest(**fields))
+            # An encrypted volume was made persistent with `raw`, or it would have been refused.
+            device = await self._devices.attach(pb.AttachDeviceRequest(**fields, raw=True))
         async with self._writing:
             if uuid not in self._entries:  # it was detached meanwhile
                 await self._devices.detach(pb.DetachDeviceRequest(volume_id=entry.volume_id))

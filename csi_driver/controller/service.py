@@ -228,6 +228,7 @@ class Controller(SnapshotController):
                 node_id=request.node_id,
                 mode=MODE_TO_PROTO[mode],
                 single_node=access.single_node,
+                raw=handle.encrypted,
             )
             if _transport_of(request, volume) is Transport.NVME_TCP:
                 await publish_through_gateways(self._client, volume, publication)

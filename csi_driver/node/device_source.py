@@ -66,6 +66,7 @@ class AgentDevices:
             read_only=mode is AttachMode.READ_ONLY,
             shared=mode is AttachMode.SHARED,
             published=True,
+            raw=handle.encrypted,
         )
 
     async def refresh(self, handle: Handle) -> pb.Device:

@@ -36,6 +36,8 @@ from csi_driver.request.handle import Handle
 from csi_driver.request.mkfs_options import checked_mkfs_options, split_mkfs_options
 from csi_driver.request.parameters import wanted_read_ahead
 from csi_driver.request.volume_request import context_of
+from curve_py.client.core.calls import run_async
+from curve_py.client.volumes.encryption import mark_encrypted
 from curve_py.errors import ConflictError, CurveError
 from curve_py.luks.header import SIGNATURE
 from curve_py.luks.passphrase import Passphrase
@@ -97,6 +99,7 @@ class Staging:
                 is_new = volume.content == pb.VOLUME_CONTENT_NEW
                 async with naming_a_full_pool(self._client, volume.id):
                     device = await self._devices.unlock(handle, device, passphrase, is_new=is_new)
+                await run_async(self._client, mark_encrypted(volume))
             await self._devices.set_read_ahead(device, wanted_read_ahead(context_of(volume)))
             await self._use(handle, volume, device, access, mode, path)
         except (CsiError, CurveError):

@@ -174,12 +174,12 @@ def _export(
 
     def remove(name: str) -> None:
         with contextlib.suppress(CurveError):
-            exports.remove(name)
+            exports.remove(name, force=True)
 
     added = []
     for name in volumes:
         stack.callback(remove, name)
-        added.append(exports.add(name, address, mode, "", False, nvme=nvme)[0])
+        added.append(exports.add(name, address, mode, "", nvme=nvme is not None, access=nvme)[0])
     return added
 
 

@@ -103,7 +103,7 @@ def _volumes(directory: ClusterDirectory, paths: list[str]) -> Iterator[dict[str
     own, nbd = (str(directory.run_dir / name) for name in (_OWN, _NBD))
     try:
         exports.start(VhostUserRecord(_OWN, own, mode))
-        exports.add(_NBD, f"unix:{nbd}", mode, "", False)
+        exports.add(_NBD, f"unix:{nbd}", mode, "")
         yield {
             _OWN: f"driver={_DRIVER},cache.direct=on,path={own.replace(',', ',,')}",
             _NBD: f"driver=nbd,server.type=unix,server.path={nbd.replace(',', ',,')}",

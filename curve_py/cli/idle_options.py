@@ -106,12 +106,6 @@ IDLE = (
         lambda v: "@" in v["name"],
         "on a snapshot, which is always read-only",
     ),
-    Idle(
-        ("volume detach",),
-        ("force",),
-        lambda v: v["attachment"],
-        "with --attachment, which ends the attachment even while it is in use",
-    ),
 )
 
 # Lists of KEY=VALUE in which a key has one value, by verb and parameter. Labels have their own

@@ -21,7 +21,7 @@ AllowHostOption = Annotated[
     ),
 ]
 AnyHostOption = Annotated[
-    bool, typer.Option("--allow-any-host", help="Admit every NVMe host that reaches the port.")
+    bool, typer.Option("--allow-any-host", help="Admit every host that reaches the port.")
 ]
 HostKeyOption = Annotated[
     Path | None,

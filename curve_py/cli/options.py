@@ -28,6 +28,12 @@ YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask on a te
 SharedOption = Annotated[
     bool, typer.Option("--shared", help="Attach beside other shared attachments.")
 ]
+StealOption = Annotated[
+    bool, typer.Option("--steal", help="Fence the volume's present user and take the volume over.")
+]
+RawOption = Annotated[
+    bool, typer.Option("--raw", help="Serve an encrypted volume without decrypting it.")
+]
 MigrateOption = Annotated[
     bool,
     typer.Option(

@@ -140,7 +140,11 @@ class Exporter:
         self._full_pools[volume.name] = FullPoolWatch(errors)
 
     def _list(self) -> dict[str, Any]:
-        return {"exports": [self._fields(name) for name in self._volumes]}
+        usable = [name for name, volume in self._volumes.items() if not volume.fenced]
+        return {
+            "exports": [self._fields(name) for name in self._volumes],
+            "connected": self._server.connected(usable),
+        }
 
     async def _watch_pools(self) -> None:
         """A client gets only ENOSPC, so the log names a full pool."""
@@ -220,7 +224,8 @@ class Exporter:
                 self._cluster.volumes().open,
                 name,
                 mode,
-                refuse_when_attached=bool(request.get("refuse_when_attached")),
+                steal=bool(request.get("steal")),
+                raw=bool(request.get("raw")),
                 migrate=bool(request.get("migrate")),
                 holder=f"{self._server.holder} {self._server.address} pid {os.getpid()}"[:128],
             )

@@ -28,7 +28,7 @@ _POLL_MS = 200
 def feed_maps(cluster: Cluster, volume: str, mode: AttachMode) -> None:
     """Blocks until the reader is gone. Raises FencedError if the attachment is lost."""
     holder = f"{os.uname().nodename} pid {os.getppid()} map-feed"[:128]
-    request = attach_request(volume, mode, holder, False)
+    request = attach_request(volume, mode, holder)
     attachment = attach_blocking(cluster.client, request)
     lost: list[str] = []
     ended = threading.Event()

@@ -30,6 +30,7 @@ class Server(Protocol):
     def add(self, volume: Volume, uuid: str, access: NvmeAccess) -> None: ...
     def remove(self, name: str) -> None: ...
     def nqn(self, name: str) -> str: ...
+    def connected(self, names: list[str]) -> list[str]: ...  # those that a client may be using
     def errors(self) -> int: ...
     def metrics(self, volumes: VolumeStats) -> Iterator[Metric]: ...
     def close(self) -> None: ...
@@ -52,6 +53,10 @@ class NbdServer:
 
     def nqn(self, name: str) -> str:
         return ""
+
+    def connected(self, names: list[str]) -> list[str]:
+        """The server counts the connections of all its volumes together."""
+        return names if self._node.nbd_stats(self._handle)["connections"] else []
 
     def errors(self) -> int:
         return self._node.nbd_stats(self._handle)["errors"]
@@ -87,6 +92,10 @@ class NvmeServer:
     def nqn(self, name: str) -> str:
         return subsystem_nqn(self._uuids[name])
 
+    def connected(self, names: list[str]) -> list[str]:
+        status = self._node.nvme_status()
+        return [name for name in names if status[self._uuids[name]]["hosts"]]
+
     def errors(self) -> int:
         return self._node.nvme_stats()["errors"]
 
@@ -120,6 +129,9 @@ class VhostUserServer:
 
     def nqn(self, name: str) -> str:
         return ""
+
+    def connected(self, names: list[str]) -> list[str]:
+        return names if self.has_guest() else []
 
     def errors(self) -> int:
         return self._node.vhost_stats(self._handle)["errors"]

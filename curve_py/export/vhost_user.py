@@ -147,7 +147,7 @@ def _continue_attachment(cluster: Cluster, record: VhostUserRecord) -> tuple[Vol
     refused_id = 0
     while found := record.find_attachment(client):
         described, before = found
-        request = attachment.attach_request(described.name, mode, record.holder, True)
+        request = attachment.attach_request(described.name, mode, record.holder)
         request.continues_attachment_id, request.continues_epoch = before.id, before.epoch
         try:
             attached = run(client, attachment.attach(request))

@@ -24,10 +24,11 @@ from pathlib import Path
 from typing import Any, Self
 from urllib.parse import quote
 
-from curve_py.addresses import numeric_address, parse_address
+from curve_py.addresses import is_loopback, numeric_address, parse_address
 from curve_py.client import Cluster
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import (
+    ConflictError,
     CurveTimeoutError,
     ErrorKind,
     InternalError,
@@ -48,6 +49,7 @@ VHOST_USER_RECORDS = "vhost-user-*.json"
 START_SECONDS = 30.0
 CALL_SECONDS = 90.0  # an attach may wait for a majority of each copyset
 _POLL_SECONDS = 0.05
+_HANG_UP_SECONDS = 2.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +64,7 @@ class Export:
     fenced: bool = False  # another attachment has the volume: clients get errors
     attachment_id: int = 0  # 0: an earlier version did not write it down
     nqn: str = ""  # empty for NBD
-    options: str = ""  # those of the command that named its NVMe hosts and key files
+    options: str = ""  # those of the command that admitted its hosts, and --raw
 
     @property
     def uri(self) -> str:
@@ -124,6 +126,21 @@ def parse_nvme_address(text: str) -> str:
         ) from None
 
 
+def _access_at(address: str, given: NvmeAccess, is_nvme: bool) -> NvmeAccess:
+    """Other hosts reach an export only if the operator has admitted them. Raises InvalidError."""
+    if given.hosts or given.any_host:
+        return given
+    if address.startswith("unix:") or is_loopback(address):
+        return NvmeAccess(any_host=True)
+    raise InvalidError(
+        f"{address} is not a loopback address, and no host is admitted to the export.",
+        "Add --allow-host with what `nvme show-hostnqn` prints on the host, or --allow-any-host."
+        if is_nvme
+        else "NBD has no authentication and no encryption, so use a unix socket, or loopback and a "
+        "tunnel. If everyone who reaches that address may use the volume, add --allow-any-host.",
+    )
+
+
 class Exports:
     """The exporters of one cluster directory, and those that its siblings have started."""
 
@@ -167,20 +184,24 @@ class Exports:
         address: str,
         mode: str,
         http_address: str,
-        refuse: bool,
-        nvme: NvmeAccess | None = None,
+        *,
+        nvme: bool = False,
+        access: NvmeAccess | None = None,
+        steal: bool = False,
+        raw: bool = False,
         options: str = "",
         migrate: bool = False,
     ) -> tuple[Export, builtins.list[str]]:
         """Exports the volume at the address; starts the process if there is none. Returns also who
-        was fenced by it. With `nvme` the protocol is NVMe/TCP, for those hosts. Raises CurveError.
+        was fenced by it. With `nvme` the protocol is NVMe/TCP, and else NBD. Raises CurveError.
         """
+        access = _access_at(address, access or NvmeAccess(), nvme)
         self.release(volume)
-        request = {"verb": "add", "volume": volume, "mode": mode, "migrate": migrate}
-        request["refuse_when_attached"] = refuse or migrate  # an older exporter ignores migrate
-        if nvme is not None:
+        request = {"verb": "add", "volume": volume, "mode": mode, "options": options}
+        request |= {"steal": steal, "raw": raw, "migrate": migrate, **asdict(access)}
+        request["refuse_when_attached"] = migrate or not steal  # an older exporter knows only this
+        if nvme:
             address = NVME_PREFIX + address
-            request |= {**asdict(nvme), "options": options}
         name = self.name_of(address)
         place = next((each for each in self._places if name in each._running()), self)
         added = place._add(name, address, http_address, request)
@@ -204,12 +225,17 @@ class Exports:
                 continue  # it ended since its last volume was taken away
             return Export(**answer["export"]), answer["fenced"]
 
-    def remove(self, volume: str, address: str = "") -> tuple[builtins.list[Export], int]:
+    def remove(
+        self, volume: str, address: str = "", *, force: bool = False
+    ) -> tuple[builtins.list[Export], int]:
         """Ends every export of the volume, also what dead ones have left; with `address` only the
-        export there. Raises NotFoundError when there is none.
+        export there. Raises NotFoundError when there is none, and without `force` ConflictError
+        while a client is connected.
 
         Returns them, and how many requests were cut off because they did not end.
         """
+        if not force:
+            self._check_no_client(volume, address)
         removed: builtins.list[Export] = []
         cut_off = 0
         for place, name in self._running_anywhere():
@@ -229,6 +255,28 @@ class Exports:
                 "See `curve volume list`. For an export on gateways, use `curve gateway unexport`.",
             )
         return removed, cut_off
+
+    def _check_no_client(self, volume: str, address: str) -> None:
+        """A client that has just hung up may still be counted, so this waits a little."""
+        deadline = time.monotonic() + _HANG_UP_SECONDS
+        for place, name in self._running_anywhere():
+            while (at := place._address_in_use(name, volume)) and address in ("", at):
+                if time.monotonic() > deadline:
+                    raise ConflictError(
+                        f"A client is connected to {at}, where volume '{volume}' is exported.",
+                        "Disconnect it first. If it does not use this volume, or may lose its "
+                        "unsaved writes, add --force.",
+                    )
+                time.sleep(_POLL_SECONDS)
+
+    def _address_in_use(self, name: str, volume: str) -> str:
+        """The address of this NBD or NVMe exporter, if a client there may be using the volume."""
+        if not self.vhost_user_file(name).exists():
+            with contextlib.suppress(UnavailableError):  # it is starting or ending
+                answer = self._call(name, {"verb": "list"})
+                if volume in answer.get("connected", ()):
+                    return str(answer["exports"][0]["address"])
+        return ""
 
     def list(self) -> list[Export]:
         found: list[Export] = []

@@ -44,6 +44,7 @@ class VhostUserExports(Exports):
         wanted: VhostUserRecord,
         *,
         steal: bool = False,
+        raw: bool = False,
         migrate: bool = False,
         persist: bool = False,
     ) -> Started:
@@ -59,10 +60,16 @@ class VhostUserExports(Exports):
         with Cluster.connect(self._directory.path) as cluster, place._processes.alone():
             if place._file(wanted).exists():
                 return place._continue(cluster.client, wanted, persist)
-            return place._create(cluster.client, wanted, steal, migrate, persist)
+            return place._create(cluster.client, wanted, steal, raw, migrate, persist)
 
     def _create(
-        self, client: MetaClient, wanted: VhostUserRecord, steal: bool, migrate: bool, persist: bool
+        self,
+        client: MetaClient,
+        wanted: VhostUserRecord,
+        steal: bool,
+        raw: bool,
+        migrate: bool,
+        persist: bool,
     ) -> Started:
         check_bindable(wanted.socket, wanted.owner)
         volume = client.call("GetVolume", pb.GetVolumeRequest(name=wanted.volume))
@@ -70,20 +77,22 @@ class VhostUserExports(Exports):
         self.release(wanted.volume)
         record = replace(wanted, volume_id=volume.id, holder=new_holder(wanted.socket))
         request = attachment.attach_request(
-            record.volume, AttachMode(record.mode), record.holder, not steal, migrate
+            record.volume,
+            AttachMode(record.mode),
+            record.holder,
+            steal=steal,
+            raw=raw,
+            migrate=migrate,
         )
         self.folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         record.save(self._file(record))
         try:
             answer = client.call("AttachVolume", request, attachment.ATTACH_SECONDS)
             return self._run(record, persist, [each.holder for each in answer.fenced])
-        except BaseException as error:
+        except BaseException:
             run(client, attachment.give_up(request))
             with contextlib.suppress(CurveError):  # the record then stays for `remove`
                 self._end(client, record)
-            if isinstance(error, ConflictError):
-                remedy = error.remedy.replace("`curve volume attach --steal`", "--steal")
-                raise ConflictError(error.message, remedy) from None
             raise
 
     def _continue(self, client: MetaClient, wanted: VhostUserRecord, persist: bool) -> Started:
@@ -129,23 +138,25 @@ class VhostUserExports(Exports):
     def remove(
         self, volume: str, address: str = "", *, force: bool = False
     ) -> tuple[builtins.list[Export], int]:
-        """Without `force`, it raises ConflictError while a guest can use the volume."""
+        """Without `force`, it also raises ConflictError while a guest can use the volume."""
         own = [
             (place, record)
             for place, record in self._records()
             if record.volume == volume and address in ("", record.address)
         ]
         if not own:
-            return super().remove(volume, address)
-        for place, record in () if force else own:
-            place._check_unused(record)
+            return super().remove(volume, address, force=force)
+        if not force:
+            self._check_no_client(volume, address)
+            for place, record in own:
+                place._check_unused(record)
         with Cluster.connect(self._directory.path) as cluster:
             for place, record in own:
                 with place._processes.alone():
                     place._end(cluster.client, record)
         removed = [record.as_stopped() for _, record in own]
         with contextlib.suppress(NotFoundError):
-            others, cut_off = super().remove(volume, address)
+            others, cut_off = super().remove(volume, address, force=force)
             return removed + others, cut_off
         return removed, 0
 

@@ -129,7 +129,7 @@ class ServedExport:
         """Waits through an outage of the cluster, which another gateway would meet as well."""
         assignment = self._assignment
         mode = AttachMode.READ_ONLY if assignment.read_only else AttachMode.EXCLUSIVE
-        request = attach_request("", mode, f"gateway {self._gateway}", refuse_when_attached=True)
+        request = attach_request("", mode, f"gateway {self._gateway}")
         request.volume_id = assignment.volume_id
         request.gateway, request.gateway_generation = self._gateway, assignment.generation
         attached = None

@@ -39,6 +39,7 @@ def attach_device(
     read_only: bool = False,
     shared: bool = False,
     steal: bool = False,
+    raw: bool = False,
     migrate: bool = False,
     **options: Any,
 ) -> pb.Device:
@@ -48,14 +49,16 @@ def attach_device(
         volume_name=volume_name,
         read_only=read_only,
         shared=shared,
+        raw=raw,
         migrate=migrate,
         **options,
     )
     with Cluster.connect(directory.path) as cluster:
         held = cluster.credential.held()
         if isinstance(held, Key) and run(cluster.client, keys.own_key()).role == Role.NODE:
-            # Only `steal` lets a person use the node's publication. The key can take nothing else.
-            return attach(steal=steal or bool(cluster.volumes().get(volume_name).publications))
+            # Only `steal` lets a person use the node's publication.
+            is_published = bool(cluster.volumes().get(volume_name).publications)
+            return attach(steal=steal or is_published, spares_others=not steal)
         try:
             return attach(steal=steal)
         except (NotFoundError, ForbiddenError):
@@ -66,10 +69,12 @@ def attach_device(
         # An agent may end a holder of its node that does not begin with "agent ", as a leftover.
         holder = f"agent to be, for {attachment.default_holder()}"
         mode = attach_mode(volume_name, read_only, shared)
-        request = attachment.attach_request(volume_name, mode, holder, not steal, migrate, node_id)
+        request = attachment.attach_request(
+            volume_name, mode, holder, steal=steal, raw=raw, migrate=migrate, node_id=node_id
+        )
         try:
             run(cluster.client, attachment.attach(request))
-            return attach(steal=True)
+            return attach(steal=True, spares_others=True)
         except BaseException:
             run(cluster.client, attachment.give_up(request))
             raise

@@ -24,43 +24,43 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1a\x63urve_py/proto/agent.proto\x12\x08\x63urve.v1\"\xe8\x03\n\x06\x44\x65vice\x12\x11\n\tvolume_id\x18\x01 \x01(\x04\x12\x13\n\x0bvolume_name\x18\x02 \x01(\t\x12\x13\n\x0bvolume_uuid\x18\x03 \x01(\t\x12)\n\x0b\x64\x65vice_type\x18\x04 \x01(\x0e\x32\x14.curve.v1.DeviceType\x12\x0e\n\x06\x64\x65vice\x18\x05 \x01(\t\x12\r\n\x05major\x18\x06 \x01(\r\x12\r\n\x05minor\x18\x07 \x01(\r\x12\x0c\n\x04link\x18\x08 \x01(\t\x12\x12\n\nsize_bytes\x18\t \x01(\x04\x12\x11\n\tread_only\x18\n \x01(\x08\x12\x0e\n\x06shared\x18\x0b \x01(\x08\x12$\n\x05state\x18\x0c \x01(\x0e\x32\x15.curve.v1.DeviceState\x12\x13\n\x0blost_reason\x18\r \x01(\t\x12\x15\n\rattachment_id\x18\x0e \x01(\x04\x12\r\n\x05\x65poch\x18\x0f \x01(\x04\x12\x16\n\x0e\x61ttached_at_ms\x18\x10 \x01(\x04\x12\x14\n\x0csector_bytes\x18\x11 \x01(\r\x12\x12\n\npartitions\x18\x12 \x03(\t\x12\x17\n\x0fpersistent_link\x18\x13 \x01(\t\x12\x1d\n\x10read_ahead_bytes\x18\x14 \x01(\x04H\x00\x88\x01\x01\x12\x13\n\x0bwait_reason\x18\x15 \x01(\tB\x13\n\x11_read_ahead_bytes\"\xac\x02\n\x13\x41ttachDeviceRequest\x12\x13\n\x0bvolume_name\x18\x01 \x01(\t\x12\x11\n\tvolume_id\x18\x02 \x01(\x04\x12)\n\x0b\x64\x65vice_type\x18\x03 \x01(\x0e\x32\x14.curve.v1.DeviceType\x12\x11\n\tread_only\x18\x04 \x01(\x08\x12\x0e\n\x06shared\x18\x05 \x01(\x08\x12\r\n\x05steal\x18\x06 \x01(\x08\x12\x13\n\x0bvolume_uuid\x18\x07 \x01(\t\x12\x11\n\tpublished\x18\x08 \x01(\x08\x12\x0f\n\x07migrate\x18\t \x01(\x08\x12\x0f\n\x07persist\x18\n \x01(\x08\x12\x12\n\npartitions\x18\x0b \x01(\x08\x12\x1d\n\x10read_ahead_bytes\x18\x0c \x01(\x04H\x00\x88\x01\x01\x42\x13\n\x11_read_ahead_bytes\"f\n\x13\x44\x65tachDeviceRequest\x12\x13\n\x0bvolume_name\x18\x01 \x01(\t\x12\x11\n\tvolume_id\x18\x02 \x01(\x04\x12\r\n\x05\x66orce\x18\x03 \x01(\x08\x12\x18\n\x10stays_persistent\x18\x04 \x01(\x08\"%\n\x14\x44\x65tachDeviceResponse\x12\r\n\x05\x66ound\x18\x01 \x01(\x08\">\n\x12ListDevicesRequest\x12\x11\n\tvolume_id\x18\x01 \x01(\x04\x12\x15\n\rexplain_waits\x18\x02 \x01(\x08\"\xab\x01\n\x13ListDevicesResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12!\n\x07\x64\x65vices\x18\x02 \x03(\x0b\x32\x10.curve.v1.Device\x12\x0f\n\x07version\x18\x03 \x01(\t\x12%\n\x06shares\x18\x04 \x03(\x0b\x32\x15.curve.v1.RoutedShare\x12(\n\x07missing\x18\x05 \x03(\x0b\x32\x17.curve.v1.MissingDevice\"g\n\rMissingDevice\x12\x11\n\tvolume_id\x18\n \x01(\x04\x12\x0c\n\x04link\x18\x01 \x01(\t\x12\x13\n\x0bvolume_name\x18\x02 \x01(\t\x12\x0e\n\x06reason\x18\x03 \x01(\t\x12\x10\n\x08given_up\x18\x04 \x01(\x08\"&\n\x11RouteShareRequest\x12\x11\n\tvolume_id\x18\x01 \x01(\x04\"k\n\x0bRoutedShare\x12\x11\n\tvolume_id\x18\x01 \x01(\x04\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x0c\n\x04port\x18\x03 \x01(\r\x12\x16\n\x0eserver_address\x18\x04 \x01(\t\x12\x12\n\ngeneration\x18\x05 \x01(\x04\">\n\x14RefreshDeviceRequest\x12\x13\n\x0bvolume_name\x18\x01 \x01(\t\x12\x11\n\tvolume_id\x18\x02 \x01(\x04\"\x0f\n\rDoctorRequest\"I\n\rDoctorFinding\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\n\n\x02ok\x18\x02 \x01(\x08\x12\x0e\n\x06\x64\x65tail\x18\x03 \x01(\t\x12\x0e\n\x06remedy\x18\x04 \x01(\t\"\xc2\x01\n\x0c\x44octorReport\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12$\n\x06\x63hosen\x18\x02 \x01(\x0e\x32\x14.curve.v1.DeviceType\x12\x0e\n\x06reason\x18\x03 \x01(\t\x12\x13\n\x0breplaceable\x18\x04 \x01(\x08\x12\x1a\n\x12replaceable_detail\x18\x05 \x01(\t\x12)\n\x08\x66indings\x18\x06 \x03(\x0b\x32\x17.curve.v1.DoctorFinding\x12\x0f\n\x07version\x18\x07 \x01(\t*j\n\nDeviceType\x12\x1b\n\x17\x44\x45VICE_TYPE_UNSPECIFIED\x10\x00\x12\x14\n\x10\x44\x45VICE_TYPE_FUSE\x10\x01\x12\x13\n\x0f\x44\x45VICE_TYPE_NBD\x10\x02\x12\x14\n\x10\x44\x45VICE_TYPE_UBLK\x10\x03*w\n\x0b\x44\x65viceState\x12\x1c\n\x18\x44\x45VICE_STATE_UNSPECIFIED\x10\x00\x12\x18\n\x14\x44\x45VICE_STATE_SERVING\x10\x01\x12\x15\n\x11\x44\x45VICE_STATE_LOST\x10\x02\x12\x19\n\x15\x44\x45VICE_STATE_STARTING\x10\x03\x32\x8e\x03\n\tNodeAgent\x12\x39\n\x06\x41ttach\x12\x1d.curve.v1.AttachDeviceRequest\x1a\x10.curve.v1.Device\x12G\n\x06\x44\x65tach\x12\x1d.curve.v1.DetachDeviceRequest\x1a\x1e.curve.v1.DetachDeviceResponse\x12\x43\n\x04List\x12\x1c.curve.v1.ListDevicesRequest\x1a\x1d.curve.v1.ListDevicesResponse\x12;\n\x07Refresh\x12\x1e.curve.v1.RefreshDeviceRequest\x1a\x10.curve.v1.Device\x12\x39\n\x06\x44octor\x12\x17.curve.v1.DoctorRequest\x1a\x16.curve.v1.DoctorReport\x12@\n\nRouteShare\x12\x1b.curve.v1.RouteShareRequest\x1a\x15.curve.v1.RoutedShareb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1a\x63urve_py/proto/agent.proto\x12\x08\x63urve.v1\"\xe8\x03\n\x06\x44\x65vice\x12\x11\n\tvolume_id\x18\x01 \x01(\x04\x12\x13\n\x0bvolume_name\x18\x02 \x01(\t\x12\x13\n\x0bvolume_uuid\x18\x03 \x01(\t\x12)\n\x0b\x64\x65vice_type\x18\x04 \x01(\x0e\x32\x14.curve.v1.DeviceType\x12\x0e\n\x06\x64\x65vice\x18\x05 \x01(\t\x12\r\n\x05major\x18\x06 \x01(\r\x12\r\n\x05minor\x18\x07 \x01(\r\x12\x0c\n\x04link\x18\x08 \x01(\t\x12\x12\n\nsize_bytes\x18\t \x01(\x04\x12\x11\n\tread_only\x18\n \x01(\x08\x12\x0e\n\x06shared\x18\x0b \x01(\x08\x12$\n\x05state\x18\x0c \x01(\x0e\x32\x15.curve.v1.DeviceState\x12\x13\n\x0blost_reason\x18\r \x01(\t\x12\x15\n\rattachment_id\x18\x0e \x01(\x04\x12\r\n\x05\x65poch\x18\x0f \x01(\x04\x12\x16\n\x0e\x61ttached_at_ms\x18\x10 \x01(\x04\x12\x14\n\x0csector_bytes\x18\x11 \x01(\r\x12\x12\n\npartitions\x18\x12 \x03(\t\x12\x17\n\x0fpersistent_link\x18\x13 \x01(\t\x12\x1d\n\x10read_ahead_bytes\x18\x14 \x01(\x04H\x00\x88\x01\x01\x12\x13\n\x0bwait_reason\x18\x15 \x01(\tB\x13\n\x11_read_ahead_bytes\"\xdd\x02\n\x13\x41ttachDeviceRequest\x12\x13\n\x0bvolume_name\x18\x01 \x01(\t\x12\x11\n\tvolume_id\x18\x02 \x01(\x04\x12)\n\x0b\x64\x65vice_type\x18\x03 \x01(\x0e\x32\x14.curve.v1.DeviceType\x12\x11\n\tread_only\x18\x04 \x01(\x08\x12\x0e\n\x06shared\x18\x05 \x01(\x08\x12\r\n\x05steal\x18\x06 \x01(\x08\x12\x13\n\x0bvolume_uuid\x18\x07 \x01(\t\x12\x11\n\tpublished\x18\x08 \x01(\x08\x12\x0f\n\x07migrate\x18\t \x01(\x08\x12\x0f\n\x07persist\x18\n \x01(\x08\x12\x12\n\npartitions\x18\x0b \x01(\x08\x12\x1d\n\x10read_ahead_bytes\x18\x0c \x01(\x04H\x00\x88\x01\x01\x12\x10\n\x03raw\x18\r \x01(\x08H\x01\x88\x01\x01\x12\x15\n\rspares_others\x18\x0e \x01(\x08\x42\x13\n\x11_read_ahead_bytesB\x06\n\x04_raw\"f\n\x13\x44\x65tachDeviceRequest\x12\x13\n\x0bvolume_name\x18\x01 \x01(\t\x12\x11\n\tvolume_id\x18\x02 \x01(\x04\x12\r\n\x05\x66orce\x18\x03 \x01(\x08\x12\x18\n\x10stays_persistent\x18\x04 \x01(\x08\"%\n\x14\x44\x65tachDeviceResponse\x12\r\n\x05\x66ound\x18\x01 \x01(\x08\">\n\x12ListDevicesRequest\x12\x11\n\tvolume_id\x18\x01 \x01(\x04\x12\x15\n\rexplain_waits\x18\x02 \x01(\x08\"\xab\x01\n\x13ListDevicesResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12!\n\x07\x64\x65vices\x18\x02 \x03(\x0b\x32\x10.curve.v1.Device\x12\x0f\n\x07version\x18\x03 \x01(\t\x12%\n\x06shares\x18\x04 \x03(\x0b\x32\x15.curve.v1.RoutedShare\x12(\n\x07missing\x18\x05 \x03(\x0b\x32\x17.curve.v1.MissingDevice\"g\n\rMissingDevice\x12\x11\n\tvolume_id\x18\n \x01(\x04\x12\x0c\n\x04link\x18\x01 \x01(\t\x12\x13\n\x0bvolume_name\x18\x02 \x01(\t\x12\x0e\n\x06reason\x18\x03 \x01(\t\x12\x10\n\x08given_up\x18\x04 \x01(\x08\"&\n\x11RouteShareRequest\x12\x11\n\tvolume_id\x18\x01 \x01(\x04\"k\n\x0bRoutedShare\x12\x11\n\tvolume_id\x18\x01 \x01(\x04\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x0c\n\x04port\x18\x03 \x01(\r\x12\x16\n\x0eserver_address\x18\x04 \x01(\t\x12\x12\n\ngeneration\x18\x05 \x01(\x04\">\n\x14RefreshDeviceRequest\x12\x13\n\x0bvolume_name\x18\x01 \x01(\t\x12\x11\n\tvolume_id\x18\x02 \x01(\x04\"\x0f\n\rDoctorRequest\"I\n\rDoctorFinding\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\n\n\x02ok\x18\x02 \x01(\x08\x12\x0e\n\x06\x64\x65tail\x18\x03 \x01(\t\x12\x0e\n\x06remedy\x18\x04 \x01(\t\"\xc2\x01\n\x0c\x44octorReport\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12$\n\x06\x63hosen\x18\x02 \x01(\x0e\x32\x14.curve.v1.DeviceType\x12\x0e\n\x06reason\x18\x03 \x01(\t\x12\x13\n\x0breplaceable\x18\x04 \x01(\x08\x12\x1a\n\x12replaceable_detail\x18\x05 \x01(\t\x12)\n\x08\x66indings\x18\x06 \x03(\x0b\x32\x17.curve.v1.DoctorFinding\x12\x0f\n\x07version\x18\x07 \x01(\t*j\n\nDeviceType\x12\x1b\n\x17\x44\x45VICE_TYPE_UNSPECIFIED\x10\x00\x12\x14\n\x10\x44\x45VICE_TYPE_FUSE\x10\x01\x12\x13\n\x0f\x44\x45VICE_TYPE_NBD\x10\x02\x12\x14\n\x10\x44\x45VICE_TYPE_UBLK\x10\x03*w\n\x0b\x44\x65viceState\x12\x1c\n\x18\x44\x45VICE_STATE_UNSPECIFIED\x10\x00\x12\x18\n\x14\x44\x45VICE_STATE_SERVING\x10\x01\x12\x15\n\x11\x44\x45VICE_STATE_LOST\x10\x02\x12\x19\n\x15\x44\x45VICE_STATE_STARTING\x10\x03\x32\x8e\x03\n\tNodeAgent\x12\x39\n\x06\x41ttach\x12\x1d.curve.v1.AttachDeviceRequest\x1a\x10.curve.v1.Device\x12G\n\x06\x44\x65tach\x12\x1d.curve.v1.DetachDeviceRequest\x1a\x1e.curve.v1.DetachDeviceResponse\x12\x43\n\x04List\x12\x1c.curve.v1.ListDevicesRequest\x1a\x1d.curve.v1.ListDevicesResponse\x12;\n\x07Refresh\x12\x1e.curve.v1.RefreshDeviceRequest\x1a\x10.curve.v1.Device\x12\x39\n\x06\x44octor\x12\x17.curve.v1.DoctorRequest\x1a\x16.curve.v1.DoctorReport\x12@\n\nRouteShare\x12\x1b.curve.v1.RouteShareRequest\x1a\x15.curve.v1.RoutedShareb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'curve_py.proto.agent_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_DEVICETYPE']._serialized_start=1822
-  _globals['_DEVICETYPE']._serialized_end=1928
-  _globals['_DEVICESTATE']._serialized_start=1930
-  _globals['_DEVICESTATE']._serialized_end=2049
+  _globals['_DEVICETYPE']._serialized_start=1871
+  _globals['_DEVICETYPE']._serialized_end=1977
+  _globals['_DEVICESTATE']._serialized_start=1979
+  _globals['_DEVICESTATE']._serialized_end=2098
   _globals['_DEVICE']._serialized_start=41
   _globals['_DEVICE']._serialized_end=529
   _globals['_ATTACHDEVICEREQUEST']._serialized_start=532
-  _globals['_ATTACHDEVICEREQUEST']._serialized_end=832
-  _globals['_DETACHDEVICEREQUEST']._serialized_start=834
-  _globals['_DETACHDEVICEREQUEST']._serialized_end=936
-  _globals['_DETACHDEVICERESPONSE']._serialized_start=938
-  _globals['_DETACHDEVICERESPONSE']._serialized_end=975
-  _globals['_LISTDEVICESREQUEST']._serialized_start=977
-  _globals['_LISTDEVICESREQUEST']._serialized_end=1039
-  _globals['_LISTDEVICESRESPONSE']._serialized_start=1042
-  _globals['_LISTDEVICESRESPONSE']._serialized_end=1213
-  _globals['_MISSINGDEVICE']._serialized_start=1215
-  _globals['_MISSINGDEVICE']._serialized_end=1318
-  _globals['_ROUTESHAREREQUEST']._serialized_start=1320
-  _globals['_ROUTESHAREREQUEST']._serialized_end=1358
-  _globals['_ROUTEDSHARE']._serialized_start=1360
-  _globals['_ROUTEDSHARE']._serialized_end=1467
-  _globals['_REFRESHDEVICEREQUEST']._serialized_start=1469
-  _globals['_REFRESHDEVICEREQUEST']._serialized_end=1531
-  _globals['_DOCTORREQUEST']._serialized_start=1533
-  _globals['_DOCTORREQUEST']._serialized_end=1548
-  _globals['_DOCTORFINDING']._serialized_start=1550
-  _globals['_DOCTORFINDING']._serialized_end=1623
-  _globals['_DOCTORREPORT']._serialized_start=1626
-  _globals['_DOCTORREPORT']._serialized_end=1820
-  _globals['_NODEAGENT']._serialized_start=2052
-  _globals['_NODEAGENT']._serialized_end=2450
+  _globals['_ATTACHDEVICEREQUEST']._serialized_end=881
+  _globals['_DETACHDEVICEREQUEST']._serialized_start=883
+  _globals['_DETACHDEVICEREQUEST']._serialized_end=985
+  _globals['_DETACHDEVICERESPONSE']._serialized_start=987
+  _globals['_DETACHDEVICERESPONSE']._serialized_end=1024
+  _globals['_LISTDEVICESREQUEST']._serialized_start=1026
+  _globals['_LISTDEVICESREQUEST']._serialized_end=1088
+  _globals['_LISTDEVICESRESPONSE']._serialized_start=1091
+  _globals['_LISTDEVICESRESPONSE']._serialized_end=1262
+  _globals['_MISSINGDEVICE']._serialized_start=1264
+  _globals['_MISSINGDEVICE']._serialized_end=1367
+  _globals['_ROUTESHAREREQUEST']._serialized_start=1369
+  _globals['_ROUTESHAREREQUEST']._serialized_end=1407
+  _globals['_ROUTEDSHARE']._serialized_start=1409
+  _globals['_ROUTEDSHARE']._serialized_end=1516
+  _globals['_REFRESHDEVICEREQUEST']._serialized_start=1518
+  _globals['_REFRESHDEVICEREQUEST']._serialized_end=1580
+  _globals['_DOCTORREQUEST']._serialized_start=1582
+  _globals['_DOCTORREQUEST']._serialized_end=1597
+  _globals['_DOCTORFINDING']._serialized_start=1599
+  _globals['_DOCTORFINDING']._serialized_end=1672
+  _globals['_DOCTORREPORT']._serialized_start=1675
+  _globals['_DOCTORREPORT']._serialized_end=1869
+  _globals['_NODEAGENT']._serialized_start=2101
+  _globals['_NODEAGENT']._serialized_end=2499
 # @@protoc_insertion_point(module_scope)

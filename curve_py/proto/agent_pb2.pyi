@@ -76,7 +76,7 @@ class Device(_message.Message):
     def __init__(self, volume_id: _Optional[int] = ..., volume_name: _Optional[str] = ..., volume_uuid: _Optional[str] = ..., device_type: _Optional[_Union[DeviceType, str]] = ..., device: _Optional[str] = ..., major: _Optional[int] = ..., minor: _Optional[int] = ..., link: _Optional[str] = ..., size_bytes: _Optional[int] = ..., read_only: _Optional[bool] = ..., shared: _Optional[bool] = ..., state: _Optional[_Union[DeviceState, str]] = ..., lost_reason: _Optional[str] = ..., attachment_id: _Optional[int] = ..., epoch: _Optional[int] = ..., attached_at_ms: _Optional[int] = ..., sector_bytes: _Optional[int] = ..., partitions: _Optional[_Iterable[str]] = ..., persistent_link: _Optional[str] = ..., read_ahead_bytes: _Optional[int] = ..., wait_reason: _Optional[str] = ...) -> None: ...
 
 class AttachDeviceRequest(_message.Message):
-    __slots__ = ("volume_name", "volume_id", "device_type", "read_only", "shared", "steal", "volume_uuid", "published", "migrate", "persist", "partitions", "read_ahead_bytes")
+    __slots__ = ("volume_name", "volume_id", "device_type", "read_only", "shared", "steal", "volume_uuid", "published", "migrate", "persist", "partitions", "read_ahead_bytes", "raw", "spares_others")
     VOLUME_NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     DEVICE_TYPE_FIELD_NUMBER: _ClassVar[int]
@@ -89,6 +89,8 @@ class AttachDeviceRequest(_message.Message):
     PERSIST_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     READ_AHEAD_BYTES_FIELD_NUMBER: _ClassVar[int]
+    RAW_FIELD_NUMBER: _ClassVar[int]
+    SPARES_OTHERS_FIELD_NUMBER: _ClassVar[int]
     volume_name: str
     volume_id: int
     device_type: DeviceType
@@ -101,7 +103,9 @@ class AttachDeviceRequest(_message.Message):
     persist: bool
     partitions: bool
     read_ahead_bytes: int
-    def __init__(self, volume_name: _Optional[str] = ..., volume_id: _Optional[int] = ..., device_type: _Optional[_Union[DeviceType, str]] = ..., read_only: _Optional[bool] = ..., shared: _Optional[bool] = ..., steal: _Optional[bool] = ..., volume_uuid: _Optional[str] = ..., published: _Optional[bool] = ..., migrate: _Optional[bool] = ..., persist: _Optional[bool] = ..., partitions: _Optional[bool] = ..., read_ahead_bytes: _Optional[int] = ...) -> None: ...
+    raw: bool
+    spares_others: bool
+    def __init__(self, volume_name: _Optional[str] = ..., volume_id: _Optional[int] = ..., device_type: _Optional[_Union[DeviceType, str]] = ..., read_only: _Optional[bool] = ..., shared: _Optional[bool] = ..., steal: _Optional[bool] = ..., volume_uuid: _Optional[str] = ..., published: _Optional[bool] = ..., migrate: _Optional[bool] = ..., persist: _Optional[bool] = ..., partitions: _Optional[bool] = ..., read_ahead_bytes: _Optional[int] = ..., raw: _Optional[bool] = ..., spares_others: _Optional[bool] = ...) -> None: ...
 
 class DetachDeviceRequest(_message.Message):
     __slots__ = ("volume_name", "volume_id", "force", "stays_persistent")

@@ -116,7 +116,7 @@ class Export(_message.Message):
     def __init__(self, volume_id: _Optional[int] = ..., name: _Optional[str] = ..., uuid: _Optional[str] = ..., nqn: _Optional[str] = ..., size_bytes: _Optional[int] = ..., read_only: _Optional[bool] = ..., any_host: _Optional[bool] = ..., hosts: _Optional[_Iterable[_Union[ExportHost, _Mapping]]] = ..., paths: _Optional[_Iterable[_Union[ExportPath, _Mapping]]] = ..., active: _Optional[str] = ..., generation: _Optional[int] = ..., failovers: _Optional[int] = ..., published: _Optional[bool] = ..., pinned: _Optional[bool] = ..., ready: _Optional[bool] = ..., problem: _Optional[str] = ..., lost_hosts: _Optional[_Iterable[str]] = ..., rival_hosts: _Optional[_Iterable[_Union[RivalHosts, _Mapping]]] = ...) -> None: ...
 
 class CreateExportRequest(_message.Message):
-    __slots__ = ("header", "name", "volume_id", "gateways", "hosts", "any_host", "read_only")
+    __slots__ = ("header", "name", "volume_id", "gateways", "hosts", "any_host", "read_only", "raw")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
@@ -124,6 +124,7 @@ class CreateExportRequest(_message.Message):
     HOSTS_FIELD_NUMBER: _ClassVar[int]
     ANY_HOST_FIELD_NUMBER: _ClassVar[int]
     READ_ONLY_FIELD_NUMBER: _ClassVar[int]
+    RAW_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     volume_id: int
@@ -131,7 +132,8 @@ class CreateExportRequest(_message.Message):
     hosts: _containers.RepeatedCompositeFieldContainer[HostAccess]
     any_host: bool
     read_only: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., gateways: _Optional[_Iterable[str]] = ..., hosts: _Optional[_Iterable[_Union[HostAccess, _Mapping]]] = ..., any_host: _Optional[bool] = ..., read_only: _Optional[bool] = ...) -> None: ...
+    raw: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., gateways: _Optional[_Iterable[str]] = ..., hosts: _Optional[_Iterable[_Union[HostAccess, _Mapping]]] = ..., any_host: _Optional[bool] = ..., read_only: _Optional[bool] = ..., raw: _Optional[bool] = ...) -> None: ...
 
 class GetExportRequest(_message.Message):
     __slots__ = ("header", "name", "volume_id", "wait_ms")

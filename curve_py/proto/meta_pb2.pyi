@@ -1693,7 +1693,7 @@ class VolumeConditions(_message.Message):
     def __init__(self, volumes: _Optional[_Iterable[_Union[VolumeCondition, _Mapping]]] = ...) -> None: ...
 
 class AttachVolumeRequest(_message.Message):
-    __slots__ = ("header", "name", "volume_id", "mode", "holder", "refuse_when_attached", "node_id", "published", "continues_attachment_id", "continues_epoch", "gateway", "gateway_generation", "migrate", "knows_sector_size", "knows_exact_size", "host", "zone")
+    __slots__ = ("header", "name", "volume_id", "mode", "holder", "refuse_when_attached", "node_id", "published", "continues_attachment_id", "continues_epoch", "gateway", "gateway_generation", "migrate", "knows_sector_size", "knows_exact_size", "host", "zone", "steal", "raw", "ended_attachment_ids")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1711,6 +1711,9 @@ class AttachVolumeRequest(_message.Message):
     KNOWS_EXACT_SIZE_FIELD_NUMBER: _ClassVar[int]
     HOST_FIELD_NUMBER: _ClassVar[int]
     ZONE_FIELD_NUMBER: _ClassVar[int]
+    STEAL_FIELD_NUMBER: _ClassVar[int]
+    RAW_FIELD_NUMBER: _ClassVar[int]
+    ENDED_ATTACHMENT_IDS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     volume_id: int
@@ -1728,7 +1731,10 @@ class AttachVolumeRequest(_message.Message):
     knows_exact_size: bool
     host: str
     zone: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., holder: _Optional[str] = ..., refuse_when_attached: _Optional[bool] = ..., node_id: _Optional[str] = ..., published: _Optional[bool] = ..., continues_attachment_id: _Optional[int] = ..., continues_epoch: _Optional[int] = ..., gateway: _Optional[str] = ..., gateway_generation: _Optional[int] = ..., migrate: _Optional[bool] = ..., knows_sector_size: _Optional[bool] = ..., knows_exact_size: _Optional[bool] = ..., host: _Optional[str] = ..., zone: _Optional[str] = ...) -> None: ...
+    steal: bool
+    raw: bool
+    ended_attachment_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., holder: _Optional[str] = ..., refuse_when_attached: _Optional[bool] = ..., node_id: _Optional[str] = ..., published: _Optional[bool] = ..., continues_attachment_id: _Optional[int] = ..., continues_epoch: _Optional[int] = ..., gateway: _Optional[str] = ..., gateway_generation: _Optional[int] = ..., migrate: _Optional[bool] = ..., knows_sector_size: _Optional[bool] = ..., knows_exact_size: _Optional[bool] = ..., host: _Optional[str] = ..., zone: _Optional[str] = ..., steal: _Optional[bool] = ..., raw: _Optional[bool] = ..., ended_attachment_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class AttachVolumeResponse(_message.Message):
     __slots__ = ("attachment", "map", "fenced", "sector_bytes")
@@ -1743,18 +1749,20 @@ class AttachVolumeResponse(_message.Message):
     def __init__(self, attachment: _Optional[_Union[Attachment, _Mapping]] = ..., map: _Optional[_Union[VolumeMap, _Mapping]] = ..., fenced: _Optional[_Iterable[_Union[Attachment, _Mapping]]] = ..., sector_bytes: _Optional[int] = ...) -> None: ...
 
 class DetachVolumeRequest(_message.Message):
-    __slots__ = ("header", "volume_id", "attachment_id", "wait_fenced", "attach_request_id")
+    __slots__ = ("header", "volume_id", "attachment_id", "wait_fenced", "attach_request_id", "unless_in_use")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     ATTACHMENT_ID_FIELD_NUMBER: _ClassVar[int]
     WAIT_FENCED_FIELD_NUMBER: _ClassVar[int]
     ATTACH_REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    UNLESS_IN_USE_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     volume_id: int
     attachment_id: int
     wait_fenced: bool
     attach_request_id: bytes
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., attachment_id: _Optional[int] = ..., wait_fenced: _Optional[bool] = ..., attach_request_id: _Optional[bytes] = ...) -> None: ...
+    unless_in_use: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., attachment_id: _Optional[int] = ..., wait_fenced: _Optional[bool] = ..., attach_request_id: _Optional[bytes] = ..., unless_in_use: _Optional[bool] = ...) -> None: ...
 
 class DetachVolumeResponse(_message.Message):
     __slots__ = ("was_attached",)
@@ -1799,30 +1807,34 @@ class ListNodesResponse(_message.Message):
     def __init__(self, nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ...) -> None: ...
 
 class PublishVolumeRequest(_message.Message):
-    __slots__ = ("header", "volume_id", "node_id", "mode", "single_node", "nvme_host")
+    __slots__ = ("header", "volume_id", "node_id", "mode", "single_node", "nvme_host", "raw")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
     SINGLE_NODE_FIELD_NUMBER: _ClassVar[int]
     NVME_HOST_FIELD_NUMBER: _ClassVar[int]
+    RAW_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     volume_id: int
     node_id: str
     mode: AttachMode
     single_node: bool
     nvme_host: _gateway_pb2.HostAccess
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., node_id: _Optional[str] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., single_node: _Optional[bool] = ..., nvme_host: _Optional[_Union[_gateway_pb2.HostAccess, _Mapping]] = ...) -> None: ...
+    raw: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., node_id: _Optional[str] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., single_node: _Optional[bool] = ..., nvme_host: _Optional[_Union[_gateway_pb2.HostAccess, _Mapping]] = ..., raw: _Optional[bool] = ...) -> None: ...
 
 class UnpublishVolumeRequest(_message.Message):
-    __slots__ = ("header", "volume_id", "node_id")
+    __slots__ = ("header", "volume_id", "node_id", "unless_in_use")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    UNLESS_IN_USE_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     volume_id: int
     node_id: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., node_id: _Optional[str] = ...) -> None: ...
+    unless_in_use: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., node_id: _Optional[str] = ..., unless_in_use: _Optional[bool] = ...) -> None: ...
 
 class UnpublishVolumeResponse(_message.Message):
     __slots__ = ("was_published",)
@@ -1831,14 +1843,16 @@ class UnpublishVolumeResponse(_message.Message):
     def __init__(self, was_published: _Optional[bool] = ...) -> None: ...
 
 class SetVolumeContentRequest(_message.Message):
-    __slots__ = ("header", "volume_id", "content")
+    __slots__ = ("header", "volume_id", "content", "encrypted")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     CONTENT_FIELD_NUMBER: _ClassVar[int]
+    ENCRYPTED_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     volume_id: int
     content: VolumeContent
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., content: _Optional[_Union[VolumeContent, str]] = ...) -> None: ...
+    encrypted: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., content: _Optional[_Union[VolumeContent, str]] = ..., encrypted: _Optional[bool] = ...) -> None: ...
 
 class VolumeMap(_message.Message):
     __slots__ = ("volume_id", "map_version", "encoded", "qos", "ticket", "exclusive", "distances")

@@ -58,7 +58,7 @@ def restored_labels(stored: Mapping[str, str], own: Mapping[str, str]) -> dict[s
     The CSI driver's labels stay behind, because they would give the volume to the former claim. A
     backup also has its snapshot's labels, so those that exceed a volume's limits are left out.
     """
-    labels = dict(stored.items() & {ENCRYPTED_LABEL}) | dict(own)
+    labels = dict(own) | dict(stored.items() & {ENCRYPTED_LABEL})
     for key, value in sorted(stored.items()):
         wider = {key: value} | labels
         characters = sum(map(len, (*wider, *wider.values())))

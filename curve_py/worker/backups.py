@@ -229,7 +229,9 @@ class BackupJob(_ClaimingJob):
 
             def attach(name: str) -> Volume:
                 try:
-                    volume = self._cluster.volumes().open(name, holder=self._assignment.holder)
+                    volume = self._cluster.volumes().open(
+                        name, holder=self._assignment.holder, raw=True
+                    )
                     check_opened(family[name], stack.enter_context(volume).attachment.volume_id)
                 except (NotFoundError, KeyError):
                     raise BusyError(f"Snapshot '{name}' was deleted meanwhile.") from None

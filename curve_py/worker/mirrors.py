@@ -263,7 +263,10 @@ class MirrorJob(Job):
     @contextlib.contextmanager
     def _open(self, holder: str, part: pb.MirrorPart) -> Iterator[_OpenPart]:
         with _of_cluster():
-            volume = self._cluster.volumes().open(part.open_name, holder=holder)
+            # A new pass fences the earlier one. The metaservers give it no volume that has users.
+            volume = self._cluster.volumes().open(
+                part.open_name, holder=holder, steal=True, raw=True
+            )
         try:
             if volume.attachment.volume_id != part.open_id:
                 raise FencedError(f"'{part.open_name}' was renamed meanwhile.")

@@ -17,7 +17,7 @@ class SnapshotSource:
     def __init__(self, cluster: Cluster, snapshot_id: int, holder: str) -> None:
         found = cluster.client.call("GetVolume", meta_pb2.GetVolumeRequest(volume_id=snapshot_id))
         self.size_bytes: int = found.size_bytes
-        self._snapshot = cluster.volumes().open(found.name, holder=holder)
+        self._snapshot = cluster.volumes().open(found.name, holder=holder, raw=True)
         if self._snapshot.attachment.volume_id != snapshot_id:
             self.close()
             raise NotFoundError(f"Snapshot '{found.name}' was deleted.")

@@ -33,8 +33,11 @@ class ClientImageCopier:
 
         async with AsyncCluster(self._metaservers, self._credential) as cluster:
             volumes = cluster.volumes()
-            source = await volumes.open(snapshot_name, AttachMode.READ_ONLY, holder=COPY_HOLDER)
-            target = await volumes.open(volume_name, AttachMode.EXCLUSIVE, holder=COPY_HOLDER)
+            source = await volumes.open(
+                snapshot_name, AttachMode.READ_ONLY, holder=COPY_HOLDER, raw=True
+            )
+            # The volume is hidden, so only the copier of an earlier leader can have it.
+            target = await volumes.open(volume_name, holder=COPY_HOLDER, steal=True, raw=True)
             scan = RangeScan(source.size, 0)
             buffer = memoryview(bytearray(_PIECE_BYTES))
             for window in scan.windows():

@@ -1,6 +1,6 @@
 """The labels that snapshots and clones inherit. Pure, any thread.
 
-Clients know an encrypted volume only by its label, so each copy of its content needs that label
+Curve knows an encrypted volume only by its label, so each copy of its content needs that label
 too. All other labels describe one record, and are not inherited.
 """
 
@@ -19,12 +19,12 @@ def labels_of_copy(state: MetaState, source: Volume, own: Labels = ()) -> Labels
 
     Older metaservers inherit nothing, and must reach the same state from the same log (R16).
     """
-    if state.log_version < LOG_0_4 or not _is_encrypted(state, source):
+    if state.log_version < LOG_0_4 or not is_encrypted(state, source):
         return own
     return tuple(sorted(dict([*own, ENCRYPTED_LABEL]).items()))
 
 
-def _is_encrypted(state: MetaState, source: Volume) -> bool:
+def is_encrypted(state: MetaState, source: Volume) -> bool:
     """A snapshot from an older version lacks the label, so its volume is asked too."""
     source = state.volumes.get(source.copy_of, source)
     volume = state.volumes.get(source.snapshot.volume_id, source) if source.snapshot else source

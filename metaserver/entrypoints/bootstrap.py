@@ -295,7 +295,7 @@ def assemble(
     )
     calls = [
         VolumeCalls(*base, shares.check_unmounted, clocks),
-        AttachmentCalls(*base, Attachments(meta), exports.publish),
+        AttachmentCalls(*base, Attachments(meta), exports.publish, exports.check_disconnected),
         ShareCalls(*base, shares, listed.members),
         TrashCalls(*base),
         PolicyCalls(*base, policies, workers, sightings, notes),

@@ -130,7 +130,9 @@ def test_an_export_that_has_lost_its_volume_is_shown_so(cluster, tmp_path: Path)
     export = ("volume", "export", "taken", "--nbd")
     first = cluster.curve(*export, f"unix:{tmp_path}/a socket")["export"]
     assert json.loads(client("nbdinfo", "--json", first["uri"]))["exports"][0]["export-size"]
-    second = cluster.curve(*export, "tcp:127.0.0.1:0")
+    assert "--steal" in cluster.run(*export, "tcp:127.0.0.1:0").stderr
+    assert "--allow-any-host" in cluster.run(*export, "tcp:0.0.0.0:0", "--steal").stderr
+    second = cluster.curve(*export, "tcp:127.0.0.1:0", "--steal")
     assert [str(first["pid"]) in holder for holder in second["fenced"]] == [True]
     eventually(
         lambda: (
@@ -151,6 +153,14 @@ def exporters(cluster) -> set[int]:  # type: ignore[no-untyped-def]
     return set(cluster.pids("exporter").values())
 
 
+def test_an_encrypted_volume_is_exported_only_raw(cluster, tmp_path):
+    cluster.curve("volume", "create", "vault", "1MiB", "--encrypted")
+    export = ("volume", "export", "vault", "--nbd", f"unix:{tmp_path}/vault.sock")
+    assert "is encrypted" in cluster.run(*export).stderr
+    assert cluster.curve(*export, "--raw")["export"]["options"] == "--raw"
+    cluster.curve("volume", "unexport", "vault")
+
+
 def test_an_export_that_fails_leaves_no_process(cluster, tmp_path: Path) -> None:  # type: ignore[no-untyped-def]
     before = exporters(cluster)
     done = cluster.run("volume", "export", "nope", "--nbd", f"unix:{tmp_path}/nope.sock")
@@ -168,6 +178,7 @@ def test_an_export_that_was_interrupted_takes_nothing(cluster, tmp_path: Path) -
         pause(*metaservers)
         try:
             command = [sys.executable, "-m", "curve_py.cli.main", "volume", "export", "wanted"]
+            command.append("--steal")
             asker = subprocess.Popen(
                 [*command, "--nbd", f"unix:{tmp_path}/late.sock", "--dir", cluster.directory],
                 stderr=subprocess.DEVNULL,
@@ -212,7 +223,8 @@ def test_unexport_ends_what_would_never_end(cluster, tmp_path: Path) -> None:  #
             return False
 
         eventually(is_on_its_way, "the write", seconds=TEST_SECONDS)
-        done = cluster.run("volume", "unexport", "stuck", json=False)
+        assert "A client is connected" in cluster.run("volume", "unexport", "stuck").stderr
+        done = cluster.run("volume", "unexport", "stuck", "--force", json=False)
         assert done.returncode == 0, done.stderr
         assert "1 requests did not end within 5 s" in " ".join(done.stdout.split())
         assert "write failed" in writer.communicate(timeout=60)[0]

@@ -44,7 +44,7 @@ def export(cluster, volumes):
 
     yield create
     for name in names:
-        exports_of(cluster).remove(name)
+        exports_of(cluster).remove(name, force=True)
         volumes.delete(name)
 
 
@@ -201,7 +201,7 @@ def test_a_read_only_export(export):
 
 
 def test_a_fenced_export_reports_a_reservation_conflict(export, volumes):
-    with Host(*export("nvme-fenced")) as host, volumes.open("nvme-fenced") as thief:
+    with Host(*export("nvme-fenced")) as host, volumes.open("nvme-fenced", steal=True) as thief:
         assert status_of(host.write, 0, b"x" * BLOCK) == nvme.RESERVATION_CONFLICT
         assert status_of(host.read, 0, BLOCK) == nvme.RESERVATION_CONFLICT
         assert thief.read(0, BLOCK) == bytes(BLOCK)
@@ -232,6 +232,17 @@ def test_a_host_without_the_key_neither_reads_nor_disturbs(guarded):
                 nvme.authenticate(queue, guarded[1], HOST_NQN, key)
         assert status_of(queue.call, nvme.READ, 1, read_bytes=BLOCK) == nvme.AUTHENTICATION_REQUIRED
         assert host.read(MIB, BLOCK) == bytes(BLOCK)
+
+
+def test_only_a_host_of_that_volume_keeps_an_export_from_ending(cluster, export, volumes):
+    address, nqn = export("nvme-used", at="tcp:127.0.39.1:0")
+    volumes.create("nvme-idle", MIB)
+    cluster.curve("volume", "export", "nvme-idle", "--nvme", "tcp:127.0.39.1:0")
+    with Host(address, nqn) as host:
+        assert "A client is connected" in cluster.run("volume", "unexport", "nvme-used").stderr
+        cluster.curve("volume", "unexport", "nvme-idle")
+        assert host.read(0, BLOCK) == bytes(BLOCK)
+    volumes.delete("nvme-idle")
 
 
 def test_an_export_beyond_loopback_must_name_its_hosts(cluster, disk):

@@ -59,7 +59,7 @@ def test_an_open_volume_takes_a_limit_and_can_still_be_fenced(client: Cluster) -
         reading = threads.submit(read_for_ever)
         client.volumes().set_qos("limited", bandwidth="64KiB")
         wait_throttled(volume)
-        with client.volumes().open("limited"), pytest.raises(FencedError):
+        with client.volumes().open("limited", steal=True), pytest.raises(FencedError):
             reading.result(WAIT_SECONDS)
 
 

@@ -183,9 +183,9 @@ def test_shared_attachments_keep_both_halves_of_a_sector(cluster) -> None:  # ty
                 right.write(2048, bytes([100 + round_]) * 2048)
                 expected = bytes([round_]) * 2048 + bytes([100 + round_]) * 2048
                 assert left.read(0, 4096) == right.read(0, 4096) == expected
-            with pytest.raises(CurveError), two.volumes().open("shared", refuse_when_attached=True):
+            with pytest.raises(CurveError), two.volumes().open("shared"):
                 pass
-            with two.volumes().open("shared"):
+            with two.volumes().open("shared", steal=True):
                 eventually(lambda: left.fenced)
                 with pytest.raises(FencedError):
                     left.read(0, 4096)

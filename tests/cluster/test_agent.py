@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import json
 import os
 import select
 import signal
@@ -444,7 +443,7 @@ def test_two_agents_that_call_their_node_the_same(
         (left,) = attachments(cluster, f"{volume}-2")
         assert other.agent.detach(volume_name=f"{volume}-2")
         with cluster.connect() as connected:
-            request = attach_request(f"{volume}-2", AttachMode.EXCLUSIVE, left.holder, False)
+            request = attach_request(f"{volume}-2", AttachMode.EXCLUSIVE, left.holder)
             request.node_id = "node-a"
             connected.client.call("AttachVolume", request)
         other.kill_worker()
@@ -677,7 +676,7 @@ def test_the_command_line_makes_devices(cluster: RunningCluster, volume: str) ->
         export = ("volume", "export", volume, "--nbd", "tcp:127.0.0.1:0")
         refused = cluster.run(*export)
         assert refused.returncode == 1
-        assert f"is {device['device']} of this machine" in refused.stderr
+        assert "is attached exclusive by agent" in refused.stderr
         shell(f"dd if=/dev/urandom of={device['device']} bs=1M count=1 oflag=direct status=none")
         (fenced,) = cluster.curve(*export, "--steal")["fenced"]
         assert "agent" in fenced
@@ -705,7 +704,7 @@ def test_a_device_is_found_after_the_list_of_metaservers_has_changed(
             cluster.run("down", "--dir", str(directory))
 
 
-def test_only_copies_of_an_encrypted_volume_attach_without_a_flag(cluster, tmp_path):
+def test_an_encrypted_volume_and_its_copies_attach_only_with_a_flag(cluster, tmp_path):
     cluster.curve("volume", "create", "luks", "1MiB", "--encrypted")
     cluster.curve("snapshot", "create", "luks@1")
     cluster.curve("volume", "clone", "luks@1", "luks-clone")
@@ -713,13 +712,12 @@ def test_only_copies_of_an_encrypted_volume_attach_without_a_flag(cluster, tmp_p
     cluster.curve("backup", "create", "luks@1", "--to", str(tmp_path))
     cluster.curve("backup", "restore", "luks@1", "luks-restored", "--from", str(tmp_path), "--wait")
     cluster.curve("snapshot", "rollback", "luks@1")
-    refused = cluster.run("volume", "attach", "luks")
-    assert (refused.returncode, "--key-file" in refused.stderr) == (1, True)
-    for name in ("luks@1", "luks-clone", "luks-restored"):
-        for flags in ((), ("--raw",)):
-            done = cluster.run("volume", "attach", name, *flags)
-            assert Path(json.loads(done.stdout)["device"]["device"]).is_block_device(), done.stderr
-            assert ("its encrypted bytes" in done.stderr) == (not flags)
+    for name in ("luks", "luks@1", "luks-clone", "luks-restored"):
+        for _ in ("without a device", "with one"):
+            refused = cluster.run("volume", "attach", name)
+            assert (refused.returncode, "--key-file" in refused.stderr) == (1, True)
+            device = cluster.curve("volume", "attach", name, "--raw")["device"]
+            assert Path(device["device"]).is_block_device()
         cluster.curve("volume", "detach", name)
 
 

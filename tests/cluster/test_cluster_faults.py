@@ -142,7 +142,7 @@ def test_the_second_exclusive_open_fences_the_first_for_good(cluster) -> None:  
         with one.volumes().open("fenced") as first:
             first.write(0, b"1" * 4096)
             first._watcher.close()
-            with two.volumes().open("fenced") as second:
+            with two.volumes().open("fenced", steal=True) as second:
                 for _ in range(2):
                     with pytest.raises(FencedError):
                         first.read(0, 4096)

@@ -142,7 +142,7 @@ def test_both_paths_show_one_namespace_and_its_growth(disk, client):
     disk.gateways.unexport(disk.name, force=True)
     with pytest.raises((nvme.NvmeError, ConnectionError)):
         first.write(100 * MIB, OLD)
-    with client.volumes().open(disk.name, refuse_when_attached=True) as volume:
+    with client.volumes().open(disk.name) as volume:
         assert volume.read(100 * MIB, BLOCK) == NEW
         volume.discard(0, MIB)
         assert volume.stats()["completed"] == 2  # the progress that a gateway watches

@@ -119,7 +119,7 @@ async def test_a_failover_and_a_policy_cause_no_failure(servers, node_count):
             for number in range(VOLUMES_PER_NODE):
                 # With two regions, most snapshots need a hold.
                 volume = await cluster.volumes().create(f"{name}-{number}", "32GiB")
-                request = attach_request(volume.name, AttachMode.EXCLUSIVE, name, False)
+                request = attach_request(volume.name, AttachMode.EXCLUSIVE, name, steal=True)
                 attached = await run_async(node, attach(request))
                 for _ in range(WATCHES_PER_VOLUME):
                     tasks.append(asyncio.create_task(watch_map(node, attached, len, lost.append)))

@@ -36,7 +36,7 @@ def test_old_volumes_stay_and_new_ones_spread(running):
         volumes = cluster.volumes()
         volumes.create("old", GIB)
         volumes.create("earlier", 32 * 16 * MIB, stripe_count=32)
-        with volumes.open("old") as former, volumes.open("old") as old:
+        with volumes.open("old") as former, volumes.open("old", steal=True) as old:
             running.crash("chunkserver-1")  # For some seconds it is still chosen for copysets.
             assert cluster.grow_pool(copyset_count=16).state == "ready"
             old.resize(16 * GIB * REGIONS)

@@ -123,7 +123,7 @@ def test_an_export_never_takes_a_lost_volume_back(cluster, client, exports, fold
     pid = exports.start(own).export.pid
     with (
         connected(own.socket) as run,
-        client.volumes().open("vm"),
+        client.volumes().open("vm", steal=True),
         pytest.raises(OSError, match="Input/output error"),
     ):
         run("write 0 4k")

@@ -174,7 +174,7 @@ def test_nvme_exports_and_gateways_show_small_sectors(cluster, connected, name):
 
 def test_an_older_agent_is_refused_and_an_older_library_is_not(connected, name):
     connected.volumes().create(name, MIB, sector_size=512)
-    request = attach_request(name, AttachMode.EXCLUSIVE, "old", refuse_when_attached=False)
+    request = attach_request(name, AttachMode.EXCLUSIVE, "old", steal=True)
     request.knows_sector_size = False
     connected.client.call("AttachVolume", request)
     request.ClearField("header")
@@ -225,7 +225,7 @@ def test_copies_of_a_volume_keep_its_exact_size(connected, name, tmp_path):
 def test_a_size_is_rounded_for_large_sectors_and_for_an_older_user(cluster, connected, name):
     assert connected.volumes().create(name, MIB + 512).size_bytes == MIB + 4096
     connected.volumes().set_sector_size(name, 512)
-    request = attach_request(name, AttachMode.EXCLUSIVE, "old", refuse_when_attached=False)
+    request = attach_request(name, AttachMode.EXCLUSIVE, "old", steal=True)
     request.knows_exact_size = False
     connected.client.call("AttachVolume", request)
     said = cluster.run("volume", "resize", name, str(EXACT), json=False).stdout

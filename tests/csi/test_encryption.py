@@ -20,7 +20,7 @@ def test_kubernetes_sees_no_header_and_copies_keep_their_kind(cluster, node):
     request = csi.ControllerExpandVolumeRequest(volume_id=secret, capacity_range=exactly)
     for _ in range(2):
         assert node.call("ControllerExpandVolume", request).capacity_bytes == 4 * MIB
-    with cluster.connect() as library, library.volumes().open("secret") as volume:
+    with cluster.connect() as library, library.volumes().open("secret", raw=True) as volume:
         assert volume.size == 20 * MIB
         for offset in (0, 17 * MIB):
             volume.write(offset, b"x" * MIB)

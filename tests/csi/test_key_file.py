@@ -46,18 +46,18 @@ def test_a_new_volume_is_encrypted_unless_a_writer_comes_between(make_node, monk
         for name in ("new", "published"):
             with pytest.raises(UnsupportedError, match="header is there"):
                 attach.run(name, key_file=key_file, steal=name == "published", dir=home)
-            with root.volumes().open(name) as volume:
+            with root.volumes().open(name, raw=True) as volume:
                 assert volume.read(0, 512).startswith(b"LUKS")
 
         def after_a_writer(*arguments, real=attach.attach_device, **keywords):
-            with root.volumes().open("raced") as volume:
+            with root.volumes().open("raced", raw=True) as volume:
                 volume.write(2 * MIB, b"precious" * 64)
             return real(*arguments, **keywords)
 
         monkeypatch.setattr(attach, "attach_device", after_a_writer)
         with pytest.raises(ConflictError, match="may hold data"):
             attach.run("raced", key_file=key_file, dir=home)
-        with root.volumes().open("raced") as volume:
+        with root.volumes().open("raced", raw=True) as volume:
             assert volume.read(2 * MIB, 512) == b"precious" * 64
         assert not node.devices()
         assert not list(root.snapshots().list())

@@ -75,4 +75,4 @@ def test_io_goes_on_while_the_gil_is_held(holding: RunningCluster, marks: Path) 
                 assert client.read(number * step, 4096) == bytes([number + 1]) * 4096
             client.close()
         finally:
-            holding.curve("volume", "unexport", "gil")
+            holding.curve("volume", "unexport", "gil", "--force")

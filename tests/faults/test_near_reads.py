@@ -216,7 +216,7 @@ def test_a_client_reads_nothing_after_its_volume_was_stolen(site, monkeypatch, f
     site.write_all(old)
     site.verify_near(old)
     with site.stopped(site.near) if follower_lags else contextlib.nullcontext():
-        new = site.open(beside=site.other)
+        new = site.open(beside=site.other, steal=True)
         Writer(new, site.ledger, 0).write_slot(0)
     assert not old.lost_reason
     for offset in site.ledger.offsets:
@@ -388,7 +388,7 @@ def test_a_client_with_a_ticket_reads_near_until_it_is_fenced(tmp_path, data_tls
             more("reads", "writes")
             strict.start()
             more("near_reads")
-        new = site.open(secret=key)
+        new = site.open(secret=key, steal=True)
         with pytest.raises(FencedError):
             old.read(0, SECTOR_BYTES)
         site.verify_near(new)

@@ -34,11 +34,11 @@ class Site(RunningCluster):
         self.remove()
 
     def write(self, name, offset=0, size=MIB):
-        with self.volumes.open(name) as volume:
+        with self.volumes.open(name, raw=True) as volume:
             volume.write(offset, os.urandom(size))
 
     def read(self, name):
-        with self.volumes.open(name, "read_only") as volume:
+        with self.volumes.open(name, "read_only", raw=True) as volume:
             return volume.read(0, volume.size)
 
     def shown(self, mirror):

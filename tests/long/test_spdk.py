@@ -113,7 +113,7 @@ def disk(cluster: RunningCluster, tmp_path: Path) -> Iterator[Disk]:
         uuid = volumes.create("disk", VOLUME_BYTES).uuid
         stack.callback(volumes.delete, "disk", force=True)
         answer = cluster.curve("volume", "export", "disk", "--shared", "--nvme", "tcp:127.0.0.1:0")
-        stack.callback(cluster.run, "volume", "unexport", "disk")
+        stack.callback(cluster.run, "volume", "unexport", "disk", "--force")
         volume = stack.enter_context(volumes.open("disk", AttachMode.SHARED))
         yield Disk(volume, uuid, answer["export"]["address"], answer["export"]["nqn"], tmp_path)
 
@@ -190,7 +190,7 @@ def test_a_connected_host_learns_of_each_resize(disk: Disk) -> None:
 def test_a_removed_export_fails_the_job(cluster: RunningCluster, disk: Disk) -> None:
     with disk.start(rw="randread", iodepth=8, rate_iops=50, show_namespace=1) as process:
         disk.wait_for_size(process, VOLUME_BYTES)
-        cluster.curve("volume", "unexport", "disk")
+        cluster.curve("volume", "unexport", "disk", "--force")
         assert process.wait(BOUND_SECONDS) == 1, disk.log
 
 

@@ -273,7 +273,7 @@ def read_only(agent: AgentClient) -> None:
 
 def stolen(cluster: Cluster, agent: AgentClient) -> None:
     device = agent.attach(volume_name="v", seconds=STEP_SECONDS).device
-    with cluster.volumes().open("v") as volume:
+    with cluster.volumes().open("v", steal=True) as volume:
         volume.write(0, bytes(4096))
         eventually(
             lambda: agent.list().devices[0].state == pb.DEVICE_STATE_LOST,

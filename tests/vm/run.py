@@ -206,7 +206,7 @@ def compare_by_qemu_img(cluster: ExportingCluster, image: Path, checksum: str) -
 
 
 def compare_by_library(cluster: ExportingCluster, checksum: str) -> str:
-    cluster.curve("volume", "unexport", VOLUME)
+    cluster.curve("volume", "unexport", VOLUME, "--force")
     program = (
         "import hashlib, sys\n"
         "from curve_py.client import Cluster\n"

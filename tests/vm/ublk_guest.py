@@ -218,7 +218,7 @@ def stolen_without_agent(cluster: Cluster, agent: AgentClient, holder: int) -> N
     with paused(holder):
         os.kill(worker_pid(holder), signal.SIGKILL)
         reader = start_read(device)
-        cluster.volumes().open("v").close()
+        cluster.volumes().open("v", steal=True).close()
     assert reader.wait(STEP_SECONDS) != 0
     eventually(lambda: is_lost(agent), "it is not lost", seconds=STEP_SECONDS, pause_seconds=0.5)
     detach(agent)

@@ -20,7 +20,7 @@ from curve_py.cli.nvme_options import (
     HostKeyOption,
     access_of,
 )
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, RawOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
 from curve_py.client.gateways.operations import WAIT_SECONDS
@@ -36,6 +36,7 @@ def run(
     read_only: Annotated[
         bool, typer.Option("--read-only", help="Refuse the writes of all hosts.")
     ] = False,
+    raw: RawOption = False,
     timeout: TimeoutOption = WAIT_SECONDS,
     no_wait: NoWaitOption = False,
     dir: DirOption = None,  # noqa: A002
@@ -54,5 +55,6 @@ def run(
             any_host=any_host,
             read_only=read_only,
             gateways=gateway or (),
+            raw=raw,
         )
         print_change(Output(json), cluster, export, 0 if no_wait else timeout)

@@ -15,8 +15,10 @@ from curve_py.cli.options import (
     DirOption,
     JsonOption,
     MigrateOption,
+    RawOption,
     ReadOnlyOption,
     SharedOption,
+    StealOption,
     check_one_of,
 )
 from curve_py.cli.output import Output
@@ -58,10 +60,7 @@ def run(
     ] = DeviceChoice.AUTO,
     read_only: ReadOnlyOption = False,
     shared: SharedOption = False,
-    steal: Annotated[
-        bool,
-        typer.Option("--steal", help="Fence the volume's present user and take the volume over."),
-    ] = False,
+    steal: StealOption = False,
     migrate: MigrateOption = False,
     persist: Annotated[
         bool,
@@ -84,9 +83,7 @@ def run(
             metavar="FILE", help="Decrypt it with this passphrase. A new volume is encrypted first."
         ),
     ] = None,
-    raw: Annotated[
-        bool, typer.Option("--raw", help="Attach an encrypted volume without decrypting it.")
-    ] = False,
+    raw: RawOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -128,6 +125,7 @@ def run(
                     read_only=read_only,
                     shared=shared,
                     steal=steal,
+                    raw=raw or passphrase is not None,
                     migrate=migrate,
                     persist=persist,
                     partitions=partitions,
@@ -151,10 +149,7 @@ def run(
                 "raw_device": device.device,
             }
         else:
-            warning = "" if raw else encryption.warning_without_key(directory, name)
             fields = device_fields(attach())
-            if warning:
-                Output(json).warn(warning)
     output, link = Output(json), fields["persistent_link"]
     output.result({"device": fields}, link if persist else fields["device"])
     if read_ahead_bytes is not None:

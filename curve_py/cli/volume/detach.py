@@ -22,7 +22,7 @@ def run(
     name: str,
     force: Annotated[
         bool,
-        typer.Option("--force", help="Detach it even while it is open. Its users get I/O errors."),
+        typer.Option("--force", help="Detach it even while in use. Its users get I/O errors."),
     ] = False,
     attachment: Annotated[
         int,
@@ -36,7 +36,7 @@ def run(
 ) -> None:
     """Remove a volume's block device from this machine."""
     if attachment:
-        _end(dir, name, attachment)
+        _end(dir, name, attachment, force)
         Output(json).result({"detached": name}, f"Attachment {attachment} of '{name}' has ended.")
         return
     directory = ClusterDirectory(dir)
@@ -59,11 +59,11 @@ def run(
     Output(json).result({"detached": name}, f"Volume '{name}' is detached.")
 
 
-def _end(directory: Path | None, name: str, attachment: int) -> None:
+def _end(directory: Path | None, name: str, attachment: int, force: bool) -> None:
     with Cluster.connect(directory) as cluster:
         volume_id = cluster.volumes().get(name).volume_id
         request = pb.DetachVolumeRequest(
-            volume_id=volume_id, attachment_id=attachment, wait_fenced=True
+            volume_id=volume_id, attachment_id=attachment, wait_fenced=True, unless_in_use=not force
         )
         if not cluster.client.call("DetachVolume", request, FENCE_SECONDS).was_attached:
             raise NotFoundError(

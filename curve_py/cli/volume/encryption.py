@@ -11,11 +11,13 @@ from collections.abc import Callable
 
 from curve_py.client import Cluster
 from curve_py.client.agent import AgentClient
+from curve_py.client.core.calls import run
+from curve_py.client.volumes.encryption import mark_encrypted
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CurveError, ForbiddenError
 from curve_py.local.agent import LocalAgent
 from curve_py.luks import mappings
-from curve_py.luks.header import LABEL, LABEL_VALUE, check_size
+from curve_py.luks.header import check_size
 from curve_py.luks.passphrase import Passphrase
 from curve_py.proto import agent_pb2, meta_pb2
 
@@ -25,28 +27,6 @@ def _look_up(directory: ClusterDirectory, name: str) -> meta_pb2.Volume:
         request = meta_pb2.GetVolumeRequest(name=name)
         volume: meta_pb2.Volume = cluster.client.call("GetVolume", request)
     return volume
-
-
-def warning_without_key(directory: ClusterDirectory, name: str) -> str:
-    """The user could take the encrypted device for the decrypted one, and overwrite it.
-
-    A copy of an encrypted volume gets only a warning, because released scripts attach it without a
-    flag and decrypt it themselves. Raises ConflictError for the original.
-    """
-    volume = _look_up(directory, name)
-    is_open = bool(mappings.find_mappings(volume.uuid))
-    if volume.labels.get(LABEL) != LABEL_VALUE and not is_open:
-        return ""
-    is_copy = volume.placement_id != volume.id or volume.was_loaded  # a clone keeps its placement
-    if is_open or not is_copy:
-        raise ConflictError(
-            f"Volume '{name}' is encrypted.",
-            "Give its passphrase with --key-file FILE, or use --raw for the encrypted bytes.",
-        )
-    return (
-        f"Warning: '{name}' is encrypted, and this device has its encrypted bytes. Formatting the "
-        "device would destroy them. Give --key-file FILE to decrypt it, or --raw if you want this."
-    )
 
 
 def attach_and_open(
@@ -82,7 +62,7 @@ def attach_and_open(
     device = attach()
     try:
         is_new = is_new and device.volume_uuid == volume.uuid and _is_unwritten(directory, device)
-        return device, mappings.open_mapping(
+        mapping = mappings.open_mapping(
             device.device, device.volume_uuid, passphrase, is_new=is_new, read_only=device.read_only
         )
     except CurveError:
@@ -90,6 +70,10 @@ def attach_and_open(
             with contextlib.suppress(CurveError):
                 agent.detach(volume_id=device.volume_id)
         raise
+    if device.volume_uuid == volume.uuid:
+        with Cluster.connect(directory.path) as cluster:
+            run(cluster.client, mark_encrypted(volume))
+    return device, mapping
 
 
 def _is_unwritten(directory: ClusterDirectory, device: agent_pb2.Device) -> bool:

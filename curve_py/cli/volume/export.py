@@ -10,7 +10,6 @@ from typing import Annotated
 
 import typer
 
-from curve_py.addresses import is_loopback
 from curve_py.cli.chunkserver.names import check_attachable
 from curve_py.cli.nvme_options import (
     AllowHostOption,
@@ -23,17 +22,17 @@ from curve_py.cli.options import (
     DirOption,
     JsonOption,
     MigrateOption,
+    RawOption,
     ReadOnlyOption,
     SharedOption,
+    StealOption,
     check_one_of,
 )
 from curve_py.cli.output import Output
 from curve_py.cli.volume.guest_settings import libvirt_elements, qemu_options
-from curve_py.client import AttachMode, Cluster
+from curve_py.client import AttachMode
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import (
-    ConflictError,
-    CurveError,
     InvalidError,
     NotFoundError,
     UnavailableError,
@@ -47,9 +46,7 @@ from curve_py.export_control.exports import (
 )
 from curve_py.export_control.vhost_user_exports import Started, VhostUserExports
 from curve_py.export_control.vhost_user_record import VhostUserRecord
-from curve_py.local.agent import LocalAgent
 from curve_py.nvme import NvmeAccess, connect_command
-from curve_py.proto import agent_pb2 as pb
 from curve_py.records.snapshots import is_snapshot_name
 from curve_py.user_files import expand_home
 
@@ -88,37 +85,27 @@ def run(
     metrics: Annotated[
         str, typer.Option(metavar="HOST:PORT", help="Port of /metrics for a new process.")
     ] = "",
-    refuse: Annotated[
-        bool,
-        typer.Option("--refuse", help="Fail if the volume is attached, instead of taking it over."),
-    ] = False,
-    steal: Annotated[
-        bool,
-        typer.Option(
-            "--steal", help="Take it over even from a device of this machine, or with --shared."
-        ),
-    ] = False,
+    steal: StealOption = False,
+    raw: RawOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """Export a volume over NBD, NVMe/TCP or vhost-user, from a process of its own.
 
-    An exclusive export (the default) fences the volume's present user. If that is a device of this
-    machine, it needs --steal. So does --shared, to fence an exclusive user. Volumes at one address
-    share a process, and clients choose among them by name or NQN. Unless it is on a loopback
-    address, an NVMe/TCP export needs --allow-host or --allow-any-host. A snapshot VOLUME@NAME is
-    exported read-only.
+    Volumes at one address share a process, and clients choose among them by name or NQN. Unless it
+    is on a loopback address or a unix socket, an export needs --allow-any-host, or with NVMe/TCP
+    --allow-host. A snapshot VOLUME@NAME is exported read-only.
 
-    A vhost-user export fences another user only with --steal, and keeps the volume until it is
-    unexported. If its process has died, the same command restarts it, and the guest goes on.
+    A vhost-user export keeps the volume until it is unexported. If its process has died, the same
+    command restarts it, and the guest goes on.
     """
     if sum(map(bool, (nbd, nvme, vhost_user))) != 1:
         raise typer.BadParameter(
             "Give either --nbd ADDRESS, --nvme ADDRESS or --vhost-user SOCKET."
         )
-    if not nvme and (allow_host or any_host or host_key or controller_key):
+    if not nvme and (allow_host or host_key or controller_key or (any_host and vhost_user)):
         raise InvalidError(
-            f"{'NBD' if nbd else 'vhost-user'} has no hosts or keys.",
+            f"{'NBD' if nbd else 'vhost-user'} has no named hosts or keys.",
             "Use --nvme, or leave those options out.",
         )
     if not vhost_user and (persist or socket_owner):
@@ -135,35 +122,34 @@ def run(
     directory.load()
     exports, output = VhostUserExports(directory), Output(json)
     if vhost_user:
-        check_one_of(steal=steal, refuse=refuse)
         path = parse_socket_path(vhost_user)
         wanted = VhostUserRecord(name, path, str(mode), socket_owner, metrics)
-        started = exports.start(wanted, steal=steal, migrate=migrate, persist=persist)
+        started = exports.start(wanted, steal=steal, raw=raw, migrate=migrate, persist=persist)
         _print_vhost_user(output, started, path)
         if foreground:
             _stay(exports, started.export, output)
         return
     address = parse_nvme_address(nvme) if nvme else parse_nbd_address(nbd)
-    given = access_of(allow_host, any_host, host_key, controller_key)
-    access = _access_at(address, given) if nvme else None
-    options = _options_of(given, host_key, controller_key)
-    if not (steal or migrate) and mode is not AttachMode.READ_ONLY:
-        _check_device(directory, name, mode)
+    access = access_of(allow_host, any_host, host_key, controller_key)
+    options = _options_of(access, host_key, controller_key, raw)
     check_attachable(directory, name)
-    refuse |= shared and not steal
     export, fenced = exports.add(
-        name, address, str(mode), metrics, refuse, access, options, migrate
+        name,
+        address,
+        str(mode),
+        metrics,
+        nvme=bool(nvme),
+        access=access,
+        steal=steal,
+        raw=raw,
+        options=options,
+        migrate=migrate,
     )
     output.result(
         {"export": export_fields(export), "fenced": fenced},
         *_summary(export, fenced),
         *_how_to_connect(export, bool(host_key), bool(controller_key)),
     )
-    if nbd and not (export.address.startswith("unix:") or is_loopback(export.address)):
-        output.warn(
-            "Warning: NBD has no authentication and no encryption. Anyone who can reach "
-            f"{export.address} can use the volume. Prefer a unix socket, or loopback and a tunnel.",
-        )
     if foreground:
         _stay(exports, export, output)
 
@@ -197,19 +183,9 @@ def _print_vhost_user(output: Output, started: Started, path: str) -> None:
     )
 
 
-def _access_at(address: str, given: NvmeAccess) -> NvmeAccess:
-    """Raises InvalidError, before the volume is taken from its user, if no host could connect."""
-    if given.hosts or given.any_host:
-        return given
-    if is_loopback(address):
-        return NvmeAccess(any_host=True)
-    raise InvalidError(
-        f"{address} is not a loopback address, so the export would admit no host.",
-        "Add --allow-host with what `nvme show-hostnqn` prints on the host, or --allow-any-host.",
-    )
-
-
-def _options_of(access: NvmeAccess, host_key: Path | None, controller_key: Path | None) -> str:
+def _options_of(
+    access: NvmeAccess, host_key: Path | None, controller_key: Path | None, raw: bool
+) -> str:
     """The options that give the same access again, from any directory."""
     words = [f"--allow-host={host.nqn}" for host in access.hosts]
     if access.any_host:
@@ -217,7 +193,7 @@ def _options_of(access: NvmeAccess, host_key: Path | None, controller_key: Path 
     for option, path in (("--host-key", host_key), ("--controller-key", controller_key)):
         if path:
             words.append(f"{option}={expand_home(path).absolute()}")
-    return shlex.join(words)
+    return shlex.join(words + ["--raw"] * raw)
 
 
 def _how_to_connect(export: Export, key: bool, controller_key: bool) -> list[str]:
@@ -225,36 +201,6 @@ def _how_to_connect(export: Export, key: bool, controller_key: bool) -> list[str
         return []
     command = connect_command(export.address, export.nqn, key=key, controller_key=controller_key)
     return ["Connect a host with:", f"  {command}"]
-
-
-def _check_device(directory: ClusterDirectory, name: str, mode: AttachMode) -> None:
-    """Raises ConflictError when the export would fence a device of this machine, or might."""
-    agent = LocalAgent(directory)
-    if not agent.is_running:
-        return
-    try:
-        with agent.client("volume", "detach", name) as client:
-            devices = [device for device in client.list().devices if device.volume_name == name]
-    except CurveError as error:
-        with Cluster.connect(directory.path) as cluster:
-            attachments = cluster.volumes().get(name).attachments
-        nodes = [
-            a.node_id for a in attachments if a.node_id and AttachMode.EXCLUSIVE in (a.mode, mode)
-        ]
-        if not nodes:
-            return
-        raise ConflictError(
-            f"Volume '{name}' is a device of {nodes[0]}, which may be mounted, and the agent here "
-            f"cannot be asked: {error.message}",
-            f"Unmount it first, or take it all the same with --steal. {error.remedy}".rstrip(),
-        ) from None
-    for device in devices:
-        stands_beside = mode is AttachMode.SHARED and (device.shared or device.read_only)
-        if device.state != pb.DEVICE_STATE_LOST and not stands_beside:
-            raise ConflictError(
-                f"Volume '{name}' is {device.device} of this machine, which may be mounted.",
-                f"Unmount it and run `curve volume detach {name}`, or take it with --steal.",
-            )
 
 
 def _stay(exports: VhostUserExports, own: Export, output: Output) -> None:

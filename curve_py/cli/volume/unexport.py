@@ -28,7 +28,7 @@ def run(
         typer.Option("--address", metavar="ADDRESS", help="End only the export at this address."),
     ] = "",
     force: Annotated[
-        bool, typer.Option("--force", help="End a vhost-user export although a guest uses it.")
+        bool, typer.Option("--force", help="End it even while a client or a guest is connected.")
     ] = False,
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,

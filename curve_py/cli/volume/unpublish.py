@@ -19,13 +19,15 @@ def run(
     node: Annotated[
         str, typer.Option(metavar="N", help="Only from this node; by default from all.")
     ] = "",
+    force: Annotated[
+        bool, typer.Option("--force", help="Take it even while in use. Its users get I/O errors.")
+    ] = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """Take a volume away from the Kubernetes nodes that it is published to.
 
-    Kubernetes normally does this. Use it for a node that Kubernetes has forgotten. Programs that
-    still use the volume there get I/O errors.
+    Kubernetes normally does this. Use it for a node that Kubernetes has forgotten.
     """
     with Cluster.connect(dir) as cluster:
         volume = cluster.volumes().get(name)
@@ -37,7 +39,9 @@ def run(
                 f"{attached[0].holder}.",
                 f"To end that: curve volume detach {name} --attachment {attached[0].attachment_id}",
             )
-        request = pb.UnpublishVolumeRequest(volume_id=volume.volume_id, node_id=node)
+        request = pb.UnpublishVolumeRequest(
+            volume_id=volume.volume_id, node_id=node, unless_in_use=not force
+        )
         # Also when it is published no more: an earlier command may have given up waiting for that.
         answer = cluster.client.call("UnpublishVolume", request, FENCE_SECONDS)
     if not answer.was_published:

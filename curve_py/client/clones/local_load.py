@@ -33,7 +33,10 @@ def load_job(
     """Returns a job that writes through this connection. Workers create their loads with it too."""
 
     def open_base() -> tuple[Base, str]:
-        base = VolumeOpener(connection).open(assignment.base_name, holder=assignment.holder)
+        # The base is hidden, so only an earlier runner of this load can have it.
+        base = VolumeOpener(connection).open(
+            assignment.base_name, holder=assignment.holder, steal=True, raw=True
+        )
         return base, pool_number(base.attachment)
 
     return LoadJob(assignment, turns, open_source, open_base)

@@ -157,13 +157,16 @@ class AsyncVolumeOpener:
         name: str,
         mode: AttachMode = AttachMode.EXCLUSIVE,
         *,
-        refuse_when_attached: bool = False,
+        steal: bool = False,
+        raw: bool = False,
         holder: str | None = None,
         migrate: bool = False,
     ) -> AsyncVolume:
         """Attaches the volume and returns it, ready for I/O. See `Volumes.open`."""
         mode = attach_mode(mode, name)
-        request = attachment.attach_request(name, mode, holder, refuse_when_attached, migrate)
+        request = attachment.attach_request(
+            name, mode, holder, steal=steal, raw=raw, migrate=migrate
+        )
         return await self.attach(request, mode)
 
     async def attach(

@@ -14,12 +14,14 @@ from dataclasses import dataclass, field
 
 from curve_py.client.core.calls import Operation, Rpc, run
 from curve_py.discovery.place import own_place
-from curve_py.errors import CurveError
+from curve_py.errors import ConflictError, CurveError
+from curve_py.linux.process_age import is_running_since
 from curve_py.proto import meta_pb2 as pb
 from curve_py.qos import AttachmentQos
 from curve_py.records.volumes import MODE_TO_PROTO, AttachMode, qos_limits
+from curve_py.rules.holders import is_same_program, pid_of
 from curve_py.service.meta_client import MetaClient
-from curve_py.types import SECTOR_BYTES
+from curve_py.types import CLOCK_SKEW_MS, SECTOR_BYTES, new_uuid
 from curve_py.volume_map import Ticket, as_exclusive, with_distances, with_qos, with_ticket
 
 FENCE_SECONDS = 60.0  # for calls that are answered once every copyset has applied a fence (R12)
@@ -67,7 +69,9 @@ def attach_request(
     name: str,
     mode: AttachMode,
     holder: str | None,
-    refuse_when_attached: bool,
+    *,
+    steal: bool = False,
+    raw: bool = False,
     migrate: bool = False,
     node_id: str = "",
 ) -> pb.AttachVolumeRequest:
@@ -77,7 +81,9 @@ def attach_request(
         name=name,
         mode=MODE_TO_PROTO[mode],
         holder=holder or default_holder(),
-        refuse_when_attached=refuse_when_attached or migrate,  # older metaservers ignore migrate
+        steal=steal,
+        refuse_when_attached=migrate or not steal,  # older metaservers know only this field
+        raw=raw,
         migrate=migrate,
         knows_sector_size=True,
         knows_exact_size=True,
@@ -88,8 +94,15 @@ def attach_request(
 
 
 def attach(request: pb.AttachVolumeRequest) -> Operation[Attached]:
-    """Returns when every conflicting attachment is fenced (R12)."""
-    answer = yield Rpc("AttachVolume", request, ATTACH_SECONDS)
+    """Returns when every attachment that it replaces is fenced (R12)."""
+    try:
+        answer = yield Rpc("AttachVolume", request, ATTACH_SECONDS)
+    except ConflictError:
+        if not (ended_ids := (yield from _ended_predecessors(request))):
+            raise
+        request.ended_attachment_ids[:] = ended_ids
+        request.header.request_id = new_uuid()
+        answer = yield Rpc("AttachVolume", request, ATTACH_SECONDS)
     return Attached(
         answer.attachment.volume_id,
         answer.attachment.id,
@@ -101,6 +114,29 @@ def attach(request: pb.AttachVolumeRequest) -> Operation[Attached]:
         request.host,
         request.zone,
     )
+
+
+def _ended_predecessors(request: pb.AttachVolumeRequest) -> Operation[list[int]]:
+    """The attachments that this program has left on this host, as after a crash.
+
+    A restarted container often has the pid of its predecessor. The metaservers tell that case from
+    a second attach of this very process, because they see which attachments are in use.
+    """
+    own_pid = pid_of(request.holder)
+    if own_pid is None or request.node_id or request.migrate:
+        return []
+    try:
+        volume: pb.Volume = yield Rpc("GetVolume", pb.GetVolumeRequest(name=request.name))
+    except CurveError:
+        return []
+    return [
+        each.id
+        for each in volume.attachments
+        if each.host == request.host
+        and is_same_program(each.holder, request.holder)
+        and (pid := pid_of(each.holder))
+        and (pid == own_pid or not is_running_since(pid, each.attached_at_ms + CLOCK_SKEW_MS))
+    ]
 
 
 def attach_blocking(client: MetaClient, request: pb.AttachVolumeRequest) -> Attached:
@@ -147,6 +183,6 @@ def give_up(request: pb.AttachVolumeRequest) -> Operation[None]:
 
 
 def _try_to_detach(request: pb.DetachVolumeRequest) -> Operation[None]:
-    """A failure is not an error, because the next attach fences the attachment."""
+    """A failure is not an error, because the program's next attach replaces the attachment."""
     with contextlib.suppress(CurveError):
         yield Rpc("DetachVolume", request, DETACH_SECONDS)

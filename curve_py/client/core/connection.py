@@ -103,19 +103,23 @@ class VolumeOpener:
         name: str,
         mode: AttachMode = AttachMode.EXCLUSIVE,
         *,
-        refuse_when_attached: bool = False,
+        steal: bool = False,
+        raw: bool = False,
         holder: str | None = None,
         migrate: bool = False,
     ) -> Volume:
-        """Attaches the volume and returns it, ready for I/O. Conflicting attachments are fenced;
-        with `refuse_when_attached`, they cause a ConflictError instead. `holder` is the name under
-        which commands show this attachment. A snapshot, "VOLUME@NAME", is always opened read-only.
+        """Attaches the volume and returns it, ready for I/O. If it has a conflicting user, this
+        raises ConflictError; `steal` fences that user instead. An encrypted volume needs `raw`, and
+        is not decrypted. `holder` is the name under which commands show this attachment, and by
+        which a restarted program replaces it. A snapshot, "VOLUME@NAME", is always read-only.
         With `migrate`, the present exclusive attachment stays beside this one until either closes.
         """
         connection, client = self._connection, self._client
         mode = attach_mode(mode, name)
         node = connection.node()  # first, so that a host that cannot do I/O fences no other user
-        request = attachment.attach_request(name, mode, holder, refuse_when_attached, migrate)
+        request = attachment.attach_request(
+            name, mode, holder, steal=steal, raw=raw, migrate=migrate
+        )
         attached = attachment.attach_blocking(client, request)
 
         def detach() -> None:

@@ -25,12 +25,13 @@ class Gateways:
         any_host: bool = False,
         read_only: bool = False,
         gateways: Sequence[str] = (),
+        raw: bool = False,
     ) -> ExportInfo:
         """Exports the volume over NVMe/TCP. It uses the named gateways, or else the two least
         loaded. `hosts` are NQNs or `NvmeHost` records. Without them or `any_host`, no host may
-        connect.
+        connect. An encrypted volume needs `raw`, and its hosts decrypt it.
         """
-        operation = operations.export(name, hosts, any_host, read_only, gateways)
+        operation = operations.export(name, hosts, any_host, read_only, gateways, raw)
         return run(self._client, operation)
 
     def get(self, name: str) -> ExportInfo:

@@ -26,12 +26,13 @@ class AsyncGateways:
         any_host: bool = False,
         read_only: bool = False,
         gateways: Sequence[str] = (),
+        raw: bool = False,
     ) -> ExportInfo:
         """Exports the volume over NVMe/TCP. It uses the named gateways, or else the two least
         loaded. `hosts` are NQNs or `NvmeHost` records. Without them or `any_host`, no host may
-        connect.
+        connect. An encrypted volume needs `raw`, and its hosts decrypt it.
         """
-        operation = operations.export(name, hosts, any_host, read_only, gateways)
+        operation = operations.export(name, hosts, any_host, read_only, gateways, raw)
         return await run_async(self._client, operation)
 
     async def get(self, name: str) -> ExportInfo:

@@ -39,13 +39,19 @@ def _names(gateways: Sequence[str]) -> list[str]:
 
 
 def export(
-    name: str, hosts: Hosts, any_host: bool, read_only: bool, gateways: Sequence[str]
+    name: str,
+    hosts: Hosts,
+    any_host: bool,
+    read_only: bool,
+    gateways: Sequence[str],
+    raw: bool = False,
 ) -> Operation[ExportInfo]:
     request = pb.CreateExportRequest(
         name=name,
         hosts=_host_messages(hosts),
         any_host=any_host,
         read_only=read_only or is_snapshot_name(name),
+        raw=raw,
         gateways=_names(gateways),
     )
     return export_info((yield from _call("CreateExport", request)))

@@ -84,7 +84,7 @@ class Snapshots:
         scan = RangeScan(found[0].size_bytes, offset, *found[1:])
         with ExitStack() as stack:
             for each in reversed(found):  # the attachment of the base keeps it from being deleted
-                volume = stack.enter_context(self._volumes.open(each.name))
+                volume = stack.enter_context(self._volumes.open(each.name, raw=True))
                 check_opened(each, volume.attachment.volume_id)
             for window in scan.windows():
                 bitmap = volume.block_status(*window, changed_since=scan.base_of(window))

@@ -86,7 +86,9 @@ class AsyncSnapshots:
         scan = RangeScan(found[0].size_bytes, offset, *found[1:])
         async with AsyncExitStack() as stack:
             for each in reversed(found):
-                volume = await stack.enter_async_context(await self._volumes.open(each.name))
+                volume = await stack.enter_async_context(
+                    await self._volumes.open(each.name, raw=True)
+                )
                 check_opened(each, volume.attachment.volume_id)
             for window in scan.windows():
                 bitmap = await volume.block_status(*window, changed_since=scan.base_of(window))

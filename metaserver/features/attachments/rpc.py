@@ -38,7 +38,7 @@ from metaserver.api.rpc import (
 )
 from metaserver.domain import key_scope, mirrors
 from metaserver.domain.key_scope import check_writer, forbid, holds
-from metaserver.domain.log_version import LOG_0_4
+from metaserver.domain.log_version import LOG_0_4, LOG_0_6
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME, VOLUME_ID
 from metaserver.features.access.records import KeyRecord
@@ -49,6 +49,7 @@ from metaserver.features.attachments.commands.attaching import (
     check_attach,
     check_detach,
 )
+from metaserver.features.attachments.commands.encryption import MarkEncrypted
 from metaserver.features.attachments.commands.publications import (
     PublishVolume,
     RegisterNode,
@@ -57,9 +58,11 @@ from metaserver.features.attachments.commands.publications import (
     node_characters_max,
     node_to_forget,
 )
+from metaserver.features.attachments.consent import check_raw, check_raw_attach, may_steal
 from metaserver.features.attachments.maps import EncodedMap
 from metaserver.features.attachments.places import place_of
 from metaserver.features.attachments.records import Attachment, AttachMode, Node
+from metaserver.features.attachments.users import check_unused, end_predecessors
 from metaserver.features.transfers.records import TransferKind
 from metaserver.features.volumes.records import VolumeContent
 from metaserver.service.acting_key import acting_key, own_request_id
@@ -163,6 +166,7 @@ def content_of(value: pb.VolumeContent) -> VolumeContent:
 class AttachmentCalls(Calls):
     _attachments: Attachments
     _publish_export: Callable[[PublishVolume, HostAccess, float], Awaitable[None]]
+    _check_disconnected: Callable[[int, str], Awaitable[None]]  # of a volume's id and a node
 
     @rpc(ADMINS | to(*CLIENTS, when=attachable), VOLUME)
     async def AttachVolume(
@@ -176,6 +180,8 @@ class AttachmentCalls(Calls):
         key = acting_key.get()
         if key and mirrors.is_worker(request.holder):  # whose attachments make no events
             check_role(key, "StepMirror")
+        state = await self._replicator.read_barrier()
+        check_raw_attach(state, request)
         command = AttachVolume(
             request_id=request_id_of(request.header),
             at_ms=clock.now_ms(),
@@ -183,7 +189,7 @@ class AttachmentCalls(Calls):
             volume_id=request.volume_id,
             mode=mode_of(request.mode),
             holder=request.holder,
-            refuse_when_attached=request.refuse_when_attached,
+            refuse_when_attached=not may_steal(state, request),
             node_id=request.node_id,
             published=request.published,
             continues=request.continues_attachment_id,
@@ -203,6 +209,9 @@ class AttachmentCalls(Calls):
                 raise InvalidError("Only an exclusive attachment can migrate.")
             await self._volume_of(request)  # a mistyped name must not begin the agreement
             await self._meta.features.require_guards()
+        has_other_rule = command.migrate or command.continues or command.gateway or command.node_id
+        if request.HasField("steal") and not (request.steal or has_other_rule):
+            await end_predecessors(self._meta, command, request.ended_attachment_ids)
         answer = await self._attachments.attach(
             command, seconds_left(context), request.continues_epoch
         )
@@ -220,6 +229,11 @@ class AttachmentCalls(Calls):
     ) -> pb.DetachVolumeResponse:
         if len(request.attach_request_id) not in (0, 16):
             raise InvalidError("A request id has 16 bytes.")
+        if request.unless_in_use:
+            volume = await self._meta.get_volume("", request.volume_id)
+            named = [a for a in volume.attachments if a.attachment_id == request.attachment_id]
+            if volume.volume_id not in self._state.exports:  # which the command refuses anyway
+                await check_unused(self._meta, volume.name, named)
         result = await self._meta.change(
             DetachVolume(
                 request_id=request_id_of(request.header),
@@ -273,6 +287,8 @@ class AttachmentCalls(Calls):
             single_node=request.single_node,
         )
         if request.HasField("nvme_host"):
+            volume = await self._meta.get_volume("", request.volume_id)
+            check_raw(self._state, volume, request, trusts_older=True)  # the CSI controller
             await self._publish_export(command, request.nvme_host, seconds_left(context))
         else:
             await self._attachments.publish(command)
@@ -284,6 +300,12 @@ class AttachmentCalls(Calls):
         self, request: pb.UnpublishVolumeRequest, context: Any
     ) -> pb.UnpublishVolumeResponse:
         check_reference("", request.volume_id)
+        if request.unless_in_use:
+            volume = await self._meta.get_volume("", request.volume_id)
+            nodes = {p.node_id for p in volume.publications if request.node_id in ("", p.node_id)}
+            await self._check_disconnected(volume.volume_id, request.node_id)
+            named = [each for each in volume.attachments if each.node_id in nodes]
+            await check_unused(self._meta, volume.name, named)
         command = UnpublishVolume(request_id_of(request.header), request.volume_id, request.node_id)
         result = await self._attachments.unpublish(command, seconds_left(context))
         return pb.UnpublishVolumeResponse(was_published=result.was_published)
@@ -291,7 +313,13 @@ class AttachmentCalls(Calls):
     @rpc(PROVISIONERS | to(*MOUNTERS, when=check_writer), VOLUME_ID)
     async def SetVolumeContent(self, request: pb.SetVolumeContentRequest, _: Any) -> pb.Volume:
         check_reference("", request.volume_id)
-        request_id, content = request_id_of(request.header), content_of(request.content)
+        request_id = request_id_of(request.header)
+        if request.encrypted:
+            if (await self._replicator.read_barrier()).log_version < LOG_0_6:
+                # An attach must not rule out a downgrade. A later one sets the mark.
+                return self._volume_message(await self._meta.get_volume("", request.volume_id))
+            return await self._change_volume(MarkEncrypted(request_id, request.volume_id))
+        content = content_of(request.content)
         return await self._change_volume(SetVolumeContent(request_id, request.volume_id, content))
 
     @rpc(to(Role.ADMIN, *CLIENTS, when=own_attachment), VOLUME_ID)

@@ -116,14 +116,22 @@ class Gateways:
 
         await until(self._replicator, is_settled, seconds)
 
-    async def check_disconnected(self, export: Export, name: str) -> None:
-        """Raises ConflictError if a host is connected to the export of the volume `name`."""
+    async def check_disconnected(
+        self, export: Export, name: str, among: set[str] | None = None
+    ) -> None:
+        """Raises ConflictError if a host, or one `among` these, is connected to the export of the
+        volume `name`.
+        """
         if GatewayState.UNKNOWN in map(self.heartbeats.state_of, export.gateways):
             raise UnavailableError("The leader is new, and has not heard all gateways yet.")
-        connected = self.heartbeats.connected_hosts
-        if not await until(self._replicator, lambda: not connected(export), _DISCONNECT_SECONDS):
+
+        def connected() -> set[str]:
+            hosts = self.heartbeats.connected_hosts(export)
+            return hosts if among is None else hosts & among
+
+        if not await until(self._replicator, lambda: not connected(), _DISCONNECT_SECONDS):
             raise ConflictError(
-                f"Volume '{name}' is in use by {', '.join(sorted(connected(export))[:5])}.",
+                f"Volume '{name}' is in use by {', '.join(sorted(connected())[:5])}.",
                 "Run `nvme disconnect` there first; --force ends the export all the same.",
             )
 

@@ -23,6 +23,7 @@ from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.attachments.commands.publications import PUBLICATIONS_MAX, PublishVolume
+from metaserver.features.attachments.consent import check_raw
 from metaserver.features.gateways.commands.exports import (
     CreateExport,
     DeleteExport,
@@ -60,6 +61,7 @@ class GatewayCalls(Calls):
     @rpc(PROVISIONERS, VOLUME)
     async def CreateExport(self, request: pb.CreateExportRequest, _: Any) -> pb.Export:
         volume = await self._volume_of(request)
+        check_raw(self._state, volume, request)
         await self._meta.change(
             CreateExport(
                 request_id=request_id_of(request.header),
@@ -84,6 +86,14 @@ class GatewayCalls(Calls):
             )
         )
         await self._meta.shut_out(volume.volume_id, seconds)  # it may have replaced a host
+
+    async def check_disconnected(self, volume_id: int, node_id: str) -> None:
+        """Raises ConflictError while that node, or without one any, uses its NVMe publication."""
+        export = self._state.exports.get(volume_id)
+        if export is not None and export.published:
+            nqns = {each.nqn for each in export.hosts if node_id in ("", each.node_id)}
+            name = self._state.volumes[volume_id].name
+            await self._gateways.check_disconnected(export, name, nqns)
 
     def _candidates(self, volume: Volume) -> tuple[str, ...]:
         if volume.volume_id in self._state.exports:

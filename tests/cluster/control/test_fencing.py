@@ -30,7 +30,7 @@ async def make_pool(servers: Any, copysets: int = 16) -> None:
 async def attach(servers: Any, name: str) -> pb.AttachVolumeResponse:
     answer: pb.AttachVolumeResponse = await servers.client.call(
         "AttachVolume",
-        pb.AttachVolumeRequest(name=name, mode=pb.ATTACH_MODE_EXCLUSIVE, holder="test"),
+        pb.AttachVolumeRequest(name=name, mode=pb.ATTACH_MODE_EXCLUSIVE, holder="test", steal=True),
         CALL_SECONDS,
     )
     return answer

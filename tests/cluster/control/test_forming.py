@@ -53,6 +53,6 @@ async def test_a_store_that_never_formed_its_copysets_is_replaced(
     )
     await client.call(
         "AttachVolume",
-        pb.AttachVolumeRequest(name="a", mode=pb.ATTACH_MODE_EXCLUSIVE, holder="test"),
+        pb.AttachVolumeRequest(name="a", mode=pb.ATTACH_MODE_EXCLUSIVE, holder="test", steal=True),
         CALL_SECONDS,
     )

@@ -38,7 +38,7 @@ def test_systemd_restarts_an_export_which_refuses_its_guest_once_it_is_lost(host
     assert "PermissionError" in host.run(f"setpriv --reuid=nobody {CONNECT}", code=1)
 
     [export] = host.curve("volume show vm")["exports"]
-    host.run(f"curve volume detach vm --attachment {export['attachment_id']}")
+    host.run(f"curve volume detach vm --force --attachment {export['attachment_id']}")
     host.run(f"systemctl restart {unit} && setpriv --reuid=libvirt-qemu {CONNECT}")
     assert "has lost volume" in host.run(f"systemctl show -p StatusText {unit}")
     assert "has lost volume" in host.run(f"curve {EXPORT}", code=1)

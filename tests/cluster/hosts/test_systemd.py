@@ -59,10 +59,9 @@ def test_from_bare_hosts_to_a_cluster_that_survives_its_first_host(hosts):
     ]
     two.run("curve volume create data 64MiB && curve security rotate-secret")
     assert two.run(USE_A_VOLUME) == "0\n"
-    for address, warns in (("127.0.0.1", False), ("10.0.0.2", True)):
-        said = two.run(f"curve volume export data --nbd tcp:{address}:10809 2>&1")
-        assert ("Warning: NBD has no authentication" in said) == warns
-        two.run("curve volume unexport data")
+    export = "curve volume export data --nbd tcp:10.0.0.2:10809"
+    assert "NBD has no authentication" in two.run(export, code=1)
+    two.run(f"{export} --allow-any-host && curve volume unexport data")
 
     # The files of the first host name only its own metaserver, which now loses its data.
     for host in (one, four):

@@ -55,7 +55,7 @@ def test_exports_restart_one_at_a_time_and_only_if_their_guests_keep_their_disks
     volumes = ("lost", "moving", "stopped", "vm-1", "vm-2")
     lost, moving, stopped, first, second = (export(host, volume) for volume in volumes)
     [taken] = host.curve("volume show lost")["exports"]
-    host.run(f"curve volume detach lost --attachment {taken['attachment_id']}")
+    host.run(f"curve volume detach lost --force --attachment {taken['attachment_id']}")
     host.run("curve volume export moving --vhost-user /run/target.sock --migrate")
     host.run(f"systemctl stop curve-{stopped}")
     before = {name: shown(host, name) for name in (lost, moving, stopped, first, second)}

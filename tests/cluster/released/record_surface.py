@@ -277,7 +277,8 @@ def use_volumes(session):
         volume.write(0, b"x" * 4096)
         volume.read(0, 4096)
         nbd = f"unix:{session.directory}/nbd.sock"
-        export = record("volume export", "v", "--nbd", nbd, "--metrics", free_address())["export"]
+        options = ("--nbd", nbd, "--metrics", free_address(), "--steal")
+        export = record("volume export", "v", *options)["export"]
     session.scrape("exporter", export["http_address"], routes=())
     for verb in ("volume show", "volume check"):
         record(verb, "v")

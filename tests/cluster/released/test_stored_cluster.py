@@ -129,8 +129,8 @@ def test_a_killed_cluster_of_the_release_reads_right_and_goes_on(old, tmp_path):
         volumes = cluster.volumes()
         [held] = volumes.get("held").attachments
         with pytest.raises(ConflictError, match="second"):
-            volumes.open("held", refuse_when_attached=True)
-        with volumes.open("held") as volume:
+            volumes.open("held")
+        with volumes.open("held", steal=True) as volume:
             assert volume.epoch > held.epoch
         check_content(volumes, expected)
         frozen = freeze(cluster, expected)

@@ -13,6 +13,7 @@ is strict, and also has what additions.py creates. Each later one adds its addit
 from __future__ import annotations
 
 import contextlib
+import inspect
 import json
 import math
 import os
@@ -205,7 +206,9 @@ def live_and_die(local, description, model):
         additions_0_5.add_refusal(cluster)
     first = volumes.open("held", holder="first")
     model.write(first, "held", 0, 8 * KIB, "logged-first")
-    second = volumes.open("held", AttachMode.EXCLUSIVE, holder="second")
+    # Releases before 0.6.0 steal without being asked.
+    steal = {"steal": True} if "steal" in inspect.signature(volumes.open).parameters else {}
+    second = volumes.open("held", AttachMode.EXCLUSIVE, holder="second", **steal)
     model.write(second, "held", 4 * KIB, 8 * KIB, "logged-second")
     listed = curve("volume", "list", "--dir", directory)["volumes"]
     model.write(second, "held", MIB, 4 * KIB, "logged-last")

@@ -94,7 +94,7 @@ def main() -> None:
     with (
         Cluster.connect(Path(directory)) as cluster,
         open(history, "w") as file,
-        cluster.volumes().open(name, AttachMode(mode)) as volume,
+        cluster.volumes().open(name, AttachMode(mode), steal=True) as volume,
     ):
         load = Load(volume, int(client), file)
         threads = [threading.Thread(target=load.write, args=(n,)) for n in range(WRITERS)]

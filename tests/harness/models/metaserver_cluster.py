@@ -162,5 +162,6 @@ class Cluster:
 
     async def attach(self, name: str, seconds: float = 20, **fields: Any) -> Any:
         fields.setdefault("mode", pb.ATTACH_MODE_EXCLUSIVE)
-        request = pb.AttachVolumeRequest(name=name, holder="test", **fields)
+        fields.setdefault("steal", True)
+        request = pb.AttachVolumeRequest(name=name, **{"holder": "test"} | fields)
         return await self.call("AttachVolume", request, seconds)

@@ -73,7 +73,6 @@ def refusal_of(line):
         ("volume attach v@s --shared", "--shared has no effect"),
         ("volume export v@s --shared", "--shared has no effect"),
         ("volume publish v@s --node n --shared", "--shared has no effect"),
-        ("volume detach v --attachment 1 --force", "--force has no effect"),
         ("bench run --list --runs 2", "--runs has no effect"),
         ("pool update --quota 1T --accept-risk", "--accept-risk has no effect"),
         ("pool update --replicas 2 --accept-risk", ""),

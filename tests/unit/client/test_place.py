@@ -26,7 +26,7 @@ def record_file(tmp_path, monkeypatch):
 
 
 def sent(node_id=""):
-    request = attach_request("v", AttachMode.EXCLUSIVE, None, False, node_id=node_id)
+    request = attach_request("v", AttachMode.EXCLUSIVE, None, node_id=node_id)
     return request.host, request.zone
 
 

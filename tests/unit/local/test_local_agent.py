@@ -10,16 +10,13 @@ from typing import Any
 
 import pytest
 
-from curve_py.cli.main import main
 from curve_py.client import Cluster
-from curve_py.client.agent import AgentClient
 from curve_py.discovery.directory import ClusterDirectory
-from curve_py.errors import ConflictError, UnavailableError, UnsupportedError
+from curve_py.errors import ConflictError, UnsupportedError
 from curve_py.export_control.exports import Export, Exports
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import LocalCluster
 from curve_py.local.processes import AGENT, Processes
-from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service import memory
 
@@ -138,35 +135,6 @@ def meta(monkeypatch: pytest.MonkeyPatch) -> _Meta:
     monkeypatch.setattr(Cluster, "connect", connect)
     monkeypatch.setattr("curve_py.local.running.check_running", lambda _: None)
     return fake
-
-
-@pytest.mark.parametrize("node_id", ["", "here"])
-def test_an_export_takes_no_device_of_an_agent_that_cannot_be_asked(
-    directory: ClusterDirectory,
-    running: int,
-    meta: _Meta,
-    monkeypatch: pytest.MonkeyPatch,
-    capsys: pytest.CaptureFixture[str],
-    node_id: str,
-) -> None:
-    meta.volume.attachments.add(id=8, node_id=node_id, mode=pb.ATTACH_MODE_EXCLUSIVE)
-    exported: list[str] = []
-
-    def refuse(_: AgentClient) -> agent_pb2.ListDevicesResponse:
-        raise UnavailableError("Permission denied.")
-
-    def add(_: Exports, volume: str, *__: Any) -> tuple[Export, list[str]]:
-        exported.append(volume)
-        return Export(volume, "unix:/x", 1, "exclusive", ""), []
-
-    monkeypatch.setattr(AgentClient, "list", refuse)
-    monkeypatch.setattr(Exports, "add", add)
-    command = ["volume", "export", "data", "--nbd", "unix:/x", "--dir", str(directory.path)]
-    assert main(command) == (1 if node_id else 0)
-    assert exported == ([] if node_id else ["data"])
-    if node_id:
-        assert "is a device of here, which may be mounted" in capsys.readouterr().err
-        assert main([*command, "--steal"]) == 0
 
 
 def test_what_a_dead_export_has_left_is_ended(directory: ClusterDirectory, meta: _Meta) -> None:

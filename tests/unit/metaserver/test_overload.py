@@ -178,7 +178,7 @@ async def test_heartbeats_pass_the_queue_and_commands_pass_watches():
 async def test_the_watches_of_a_node_search_for_the_leader_together(cluster):
     await cluster.ready()
     await cluster.create("v")
-    request = attach_request("v", AttachMode.EXCLUSIVE, "test", False)
+    request = attach_request("v", AttachMode.EXCLUSIVE, "test", steal=True)
     attached, lost = await run_async(cluster.client, attach(request)), []
     async with AsyncMetaClient(cluster.addresses, SECRET) as node:
         watches = asyncio.gather(*(watch_map(node, attached, len, lost.append) for _ in range(20)))

@@ -59,7 +59,7 @@ def stored(bed, name):
     """All bytes of the volume, as the chunkservers have them."""
     snapshot = f"{name}@{os.urandom(4).hex()}"
     bed.cluster.snapshots().create(snapshot)
-    with bed.cluster.volumes().open(snapshot) as volume:
+    with bed.cluster.volumes().open(snapshot, raw=True) as volume:
         content = b"".join(volume.read(at, MIB) for at in range(0, volume.size, MIB))
     bed.cluster.snapshots().delete(snapshot)
     return content

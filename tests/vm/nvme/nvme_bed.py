@@ -36,7 +36,7 @@ class Bed(guest_bed.Bed):
         """Starts a single export, which admits every host unless there are options."""
         options = options or ("--allow-any-host",)
         export = self.json(f"volume export {volume} --nvme tcp:{HOST}:{port}", *options)["export"]
-        self._unexports[volume] = f"volume unexport {volume}"
+        self._unexports[volume] = f"volume unexport {volume} --force"
         return Target(HOST, int(export["address"].rpartition(":")[2]), export["nqn"])
 
     def export_by(self, gateways: list[Gateway], volume: str, *options: str) -> list[Target]:

@@ -27,7 +27,7 @@ def test_a_discovered_subsystem_is_the_volume(bed, volume, host):
     data = os.urandom(MIB)
     disk.write(data, VOLUME_BYTES - MIB)
     host.disconnect_all()
-    with bed.cluster.volumes().open(volume) as opened:
+    with bed.cluster.volumes().open(volume, steal=True) as opened:
         assert opened.read(VOLUME_BYTES - MIB, MIB) == data
 
 
@@ -120,7 +120,7 @@ def test_a_host_waits_for_an_export_to_return(bed, volume, host):
     host.expect(RECONNECTION)
     target = bed.export(volume)
     disk = host.connect(target)
-    bed.curve("volume unexport", volume)
+    bed.curve("volume unexport --force", volume)
     fio = Fio(host, disk.path, MIB)
     eventually_in_guest(lambda: disk.attribute("stat").split()[8] != "0", "a write that waits")
     host.wait_for_line("Failed reconnect attempt", 2)

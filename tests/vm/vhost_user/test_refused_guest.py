@@ -84,7 +84,7 @@ def test_only_a_starting_guest_is_refused(tmp_path):
             eventually(lambda: has_copied_itself(2), seconds=60, pause_seconds=1)
             guest.close()
 
-        client.volumes().open("vm").close()  # another host has taken the volume
+        client.volumes().open("vm", steal=True).close()  # another host has taken the volume
         with started_as_unit(exports, own):
             assert "has lost volume" in refusal(exports, own)
             check_start_fails(options)

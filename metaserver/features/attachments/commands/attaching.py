@@ -248,8 +248,10 @@ def _put_out(
         raise RefusedError(
             Reason.CONFLICT,
             f"Volume '{volume.name}' is {user}.",
-            f"{freeing(volume, next(iter(fenced), None))}; `curve volume attach --steal` takes "
-            "it over." + " For a live migration, use --migrate." * is_by_hand,
+            f"{freeing(volume, next(iter(fenced), None))}. If that user may lose its unsaved "
+            "writes, take the volume with --steal (in Python, steal=True)."
+            + " For a live migration, use --migrate."
+            * is_by_hand,
         )
     # A node has one attachment: a new one, of an agent that was started again, replaces it.
     return (*own, *fenced), displaced

@@ -107,7 +107,7 @@ async def test_detach_and_refusals(cluster: Cluster) -> None:
     one = await cluster.attach("a", mode=pb.ATTACH_MODE_SHARED)
     two = await cluster.attach("a", mode=pb.ATTACH_MODE_SHARED)
     with pytest.raises(ConflictError, match="attached shared"):
-        await cluster.attach("a", refuse_when_attached=True)
+        await cluster.attach("a", steal=False, holder="other")
     with pytest.raises(ConflictError, match="is attached"):
         await cluster.call("DeleteVolume", pb.DeleteVolumeRequest(name="a"))
     for attached, expected in ((one, True), (one, False), (two, True)):

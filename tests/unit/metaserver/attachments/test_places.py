@@ -19,7 +19,7 @@ async def attach(cluster):
 
     async def attach(before=None, **fields):
         request = pb.AttachVolumeRequest(
-            name="v", mode=pb.ATTACH_MODE_EXCLUSIVE, holder="test", **fields
+            name="v", mode=pb.ATTACH_MODE_EXCLUSIVE, holder="test", steal=True, **fields
         )
         if before:
             request.continues_attachment_id, request.continues_epoch = before.id, before.epoch

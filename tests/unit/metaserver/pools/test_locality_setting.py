@@ -125,7 +125,9 @@ async def test_an_attachment_from_before_the_agreement_is_located(
 
     await cluster.ready()
     await cluster.create("v")
-    request = pb.AttachVolumeRequest(name="v", holder="t", mode=pb.ATTACH_MODE_EXCLUSIVE, **named)
+    request = pb.AttachVolumeRequest(
+        name="v", holder="t", mode=pb.ATTACH_MODE_EXCLUSIVE, steal=True, **named
+    )
     attached, maps = await run_async(cluster.client, attach(request)), []
     watch = asyncio.create_task(watch_map(cluster.client, attached, maps.append, pytest.fail))
     await asyncio.sleep(3)

@@ -62,7 +62,7 @@ async def test_only_a_recent_agent_that_stays_silent_is_a_finding(cluster):
     await cluster.call("CreatePool", meta_pb2.CreatePoolRequest(name="default", copyset_count=1))
     for name in ("new", "old"):
         await cluster.call("CreateVolume", meta_pb2.CreateVolumeRequest(name=name, size_bytes=4096))
-        request = attach_request(name, AttachMode.EXCLUSIVE, "agent", refuse_when_attached=False)
+        request = attach_request(name, AttachMode.EXCLUSIVE, "agent", steal=True)
         request.node_id, request.knows_exact_size = name, name == "new"
         await cluster.call("AttachVolume", request)
     await asyncio.sleep(25)
@@ -85,7 +85,7 @@ async def about(cluster, words):
 async def attach(cluster, holder, node_id=""):
     await cluster.ready()
     await cluster.create("v")
-    request = attach_request("v", AttachMode.EXCLUSIVE, holder, refuse_when_attached=False)
+    request = attach_request("v", AttachMode.EXCLUSIVE, holder, steal=True)
     request.node_id = node_id
     return (await cluster.call("AttachVolume", request)).attachment
 

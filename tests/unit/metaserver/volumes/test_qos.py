@@ -37,7 +37,7 @@ async def test_the_first_limit_waits_for_all_metaservers(cluster, limit, monkeyp
 
 async def test_limits_travel_beside_the_map_that_older_clients_read(cluster, limit):
     async def attach(mode):
-        request = pb.AttachVolumeRequest(name="a", mode=mode, holder="test")
+        request = pb.AttachVolumeRequest(name="a", mode=mode, holder="test", steal=True)
         return (await cluster.call("AttachVolume", request)).map
 
     plain = await attach(pb.ATTACH_MODE_SHARED)

@@ -1,0 +1,13 @@
+"""The answer to a request for an encrypted volume that neither decrypts nor wants the raw bytes."""
+
+from __future__ import annotations
+
+from curve_py.errors import ConflictError
+
+
+def encrypted_refusal(name: str) -> ConflictError:
+    return ConflictError(
+        f"Volume '{name}' is encrypted.",
+        f"Decrypt it with `curve volume attach {name} --key-file FILE`. If its user decrypts it, "
+        "or copies the encrypted bytes, add --raw (in Python, raw=True).",
+    )

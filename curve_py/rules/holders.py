@@ -1,0 +1,20 @@
+"""The two forms of an attachment's holder, which tell a restarted program from another one.
+
+A holder with the words "pid NUMBER" names one process, and the rest of it names the program. Any
+other holder is a name that the caller has chosen for its program. Pure, any thread.
+"""
+
+from __future__ import annotations
+
+import re
+
+_PID = re.compile(r" pid ([0-9]{1,9})(?= |$)")
+
+
+def pid_of(holder: str) -> int | None:
+    found = _PID.search(holder)
+    return int(found[1]) if found else None
+
+
+def is_same_program(holder: str, other: str) -> bool:
+    return _PID.sub(" pid", holder) == _PID.sub(" pid", other)

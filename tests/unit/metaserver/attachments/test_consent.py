@@ -1,0 +1,168 @@
+"""No request takes a volume from its user, or gets an encrypted one, unless it asks for that."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+
+import pytest
+from harness.commands.snapshots import World
+
+from curve_py.errors import ConflictError
+from curve_py.features import GUARDS
+from curve_py.proto import gateway_pb2
+from curve_py.proto import meta_pb2 as pb
+from metaserver.domain.cluster import requiring
+from metaserver.features.attachments.consent import check_raw_attach, may_steal
+
+ENCRYPTED = {"encryption": "luks2"}
+SCRIPT = "host pid {} script.py"
+
+
+async def attach(cluster, holder="old", name="v", mode=pb.ATTACH_MODE_EXCLUSIVE, **fields):
+    request = pb.AttachVolumeRequest(name=name, holder=holder, mode=mode, **fields)
+    return (await cluster.call("AttachVolume", request)).attachment
+
+
+async def holders(cluster):
+    volume = await cluster.call("GetVolume", pb.GetVolumeRequest(name="v"))
+    return [each.holder for each in volume.attachments]
+
+
+async def create(cluster, labels=None):
+    await cluster.ready()
+    request = pb.CreateVolumeRequest(name="v", size_bytes=1 << 20, labels=labels)
+    return await cluster.call("CreateVolume", request)
+
+
+@contextlib.asynccontextmanager
+async def in_use(cluster, attachment):
+    """Watches the map, as a running client does."""
+    request = pb.WatchVolumeMapRequest(volume_id=attachment.volume_id, attachment_id=attachment.id)
+    async with contextlib.aclosing(cluster.client.stream("WatchVolumeMap", request)) as events:
+        await anext(events)
+        yield
+
+
+async def test_a_request_without_a_word_takes_nothing(cluster):
+    await create(cluster)
+    await attach(cluster, "first")
+    for fields in ({}, {"steal": False}, {"steal": True, "refuse_when_attached": True}):
+        with pytest.raises(ConflictError, match="attached exclusive by first"):
+            await attach(cluster, "second", **fields)
+    await attach(cluster, "second", steal=True)
+    await attach(cluster, "older agent", node_id="n")  # which sends this only for --steal
+    assert await holders(cluster) == ["older agent"]
+
+
+def test_older_clients_keep_their_rights_until_the_upgrade_is_complete():
+    world = World()
+    world.run(requiring(0, readers_of=GUARDS.bit))
+    world.create("v", labels=tuple(ENCRYPTED.items()))
+    request = pb.AttachVolumeRequest(name="v", mode=pb.ATTACH_MODE_EXCLUSIVE)
+    assert may_steal(world.state, request)
+    check_raw_attach(world.state, request)
+    request.steal = request.raw = False
+    assert not may_steal(world.state, request)
+    with pytest.raises(ConflictError):
+        check_raw_attach(world.state, request)
+
+
+async def test_a_name_replaces_its_own_attachment_but_no_running_one_of_another_host(cluster):
+    await create(cluster)
+    async with in_use(cluster, await attach(cluster, "app", host="a")):
+        with pytest.raises(ConflictError):
+            await attach(cluster, "app", host="b", steal=False)
+        again = await attach(cluster, "app", host="a", steal=False)
+    assert (await attach(cluster, "app", host="b", steal=False)).epoch > again.epoch
+
+
+async def test_a_repeated_request_keeps_its_attachment(cluster):
+    await create(cluster)
+    fields = {"steal": False, "header": {"request_id": b"R" * 16}}
+    assert await attach(cluster, "app", **fields) == await attach(cluster, "app", **fields)
+
+
+async def test_a_process_is_replaced_only_if_its_host_and_the_leader_miss_it(cluster):
+    await create(cluster)
+    first = await attach(cluster, SCRIPT.format(1))
+    ended = {"steal": False, "ended_attachment_ids": [first.id]}
+    async with in_use(cluster, first):
+        for pid in (1, 2):
+            with pytest.raises(ConflictError):
+                await attach(cluster, SCRIPT.format(pid), **ended)
+    with pytest.raises(ConflictError):
+        await attach(cluster, SCRIPT.format(2), steal=False)
+    with pytest.raises(ConflictError):
+        await attach(cluster, "host pid 2 other.py", **ended)
+    await attach(cluster, SCRIPT.format(2), **ended)
+    assert await holders(cluster) == [SCRIPT.format(2)]
+
+
+async def test_a_client_that_is_between_two_watches_keeps_its_volume(cluster):
+    await create(cluster)
+    first = await attach(cluster, "app", host="a")
+    second = asyncio.create_task(attach(cluster, "app", host="b", steal=False))
+    await asyncio.sleep(0.5)
+    async with in_use(cluster, first):
+        with pytest.raises(ConflictError):
+            await second
+
+
+async def test_a_refused_restart_ends_nothing(cluster):
+    await create(cluster)
+    await attach(cluster, "app")
+    await attach(cluster, "reader", mode=pb.ATTACH_MODE_READ_ONLY)
+    with pytest.raises(ConflictError):
+        await attach(cluster, "app", steal=False)
+    assert await holders(cluster) == ["app", "reader"]
+
+
+async def test_an_operator_ends_an_attachment_or_a_publication_only_once_it_is_unused(cluster):
+    volume = await create(cluster)
+    await cluster.call("RegisterNode", pb.RegisterNodeRequest(node_id="n", zone="z"))
+    await cluster.publish(volume.id, "n")
+    careful = {"volume_id": volume.id, "unless_in_use": True}
+    for method in ("DetachVolume", "UnpublishVolume"):
+        device = await attach(cluster, "agent", node_id="n", published=True)
+        named = {"attachment_id": device.id} if method == "DetachVolume" else {}
+        request = getattr(pb, f"{method}Request")
+        async with in_use(cluster, device):
+            with pytest.raises(ConflictError, match="in use by agent"):
+                await cluster.call(method, request(**careful, **named))
+        await asyncio.sleep(0.5)
+        await cluster.call(method, request(**careful, **named))
+        assert await holders(cluster) == []
+
+
+async def test_an_encrypted_volume_is_refused_before_its_user_is_touched(cluster):
+    volume = await create(cluster, ENCRYPTED)
+    host = gateway_pb2.HostAccess(nqn="nqn.2014-08.org.example:host")
+    to_node = {"volume_id": volume.id, "node_id": "n", "mode": pb.ATTACH_MODE_EXCLUSIVE}
+    for method, request in (
+        ("CreateExport", gateway_pb2.CreateExportRequest(name="v", any_host=True)),
+        ("PublishVolume", pb.PublishVolumeRequest(**to_node, nvme_host=host, raw=False)),
+    ):
+        with pytest.raises(ConflictError, match="is encrypted"):
+            await cluster.call(method, request)
+    first = await attach(cluster, "app", raw=True)
+    for fields in (
+        {},
+        {"raw": False, "steal": False},
+        {"raw": False, "steal": True, "node_id": "n"},
+        {"raw": False, "mode": pb.ATTACH_MODE_READ_ONLY},
+    ):
+        with pytest.raises(ConflictError, match="is encrypted"):
+            await attach(cluster, "app", **fields)
+    await attach(cluster, "successor", raw=False, continues_attachment_id=first.id)
+    await attach(cluster, "older agent", node_id="n")
+    await attach(cluster, "older worker", mode=pb.ATTACH_MODE_READ_ONLY)
+    assert await holders(cluster) == ["older agent", "older worker"]
+
+
+async def test_a_volume_that_its_user_has_decrypted_is_marked(cluster):
+    volume = await create(cluster, {"owner": "ada"})
+    request = pb.SetVolumeContentRequest(volume_id=volume.id, encrypted=True)
+    assert (await cluster.call("SetVolumeContent", request)).labels == ENCRYPTED | {"owner": "ada"}
+    with pytest.raises(ConflictError, match="is encrypted"):
+        await attach(cluster, raw=False)
