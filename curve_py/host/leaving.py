@@ -16,10 +16,10 @@ from curve_py.access.host_keys import SERVICE_ROLES, host_key_name
 from curve_py.access.key import Key, Role
 from curve_py.client.agent import AgentClient
 from curve_py.discovery.host_layout import Layout
-from curve_py.errors import ConflictError, CurveError
+from curve_py.errors import ConflictError, CurveError, UnauthenticatedError
 from curve_py.export_control.export_unit import persistent_records
 from curve_py.export_control.vhost_user_record import VhostUserRecord
-from curve_py.host import own_disks, retiring
+from curve_py.host import own_disks, retiring, shutting_out
 from curve_py.host.disks import live_disks
 from curve_py.host.host import Host, locked, not_joined, open_host
 from curve_py.host.record import HostRecord
@@ -58,9 +58,17 @@ def leave(
         advice.append("Its stores and its metaserver's log keep their data.")
         advice.append(f"If the cluster goes on, run there: curve host remove {record.name} --lost")
     elif not record.has_left and layout.settings_file("client").exists():
-        with open_host(layout, note, start=start) as host:
-            advice = _leave_cluster(host, consent)
-            record = host.record
+        try:
+            with open_host(layout, note, start=start) as host:
+                advice = _leave_cluster(host, consent)
+                record = host.record
+        except UnauthenticatedError:  # An interrupted run may have ended this host's secret.
+            if set(layout.services()) - {"agent", *SERVICE_ROLES}:
+                raise
+            advice.append(
+                "The cluster no longer accepts this host. If it still lists it, run there: "
+                f"curve host remove {record.name}"
+            )
     with locked(layout):
         record.has_left = True
         record.save(layout.record_file)
@@ -127,9 +135,13 @@ def _leave_cluster(host: Host, consent: retiring.Consent) -> list[str]:
         retiring.check_metaserver_can_go(host.cluster, own.node_id)
     stores = filter(None, (own_disks.store_of(host, disk) for disk in disks))
     retiring.retire_stores(host.cluster, [s.store_id for s in stores], consent, host.note)
+    names = [host.record.name]
+    shutting_out.revoke_tokens_of(host.cluster, names)
     retire_services(host.cluster, host.record.name, SERVICE_ROLES)
+    shutting_out.revoke_keys(host.cluster, shutting_out.keys_of(host.cluster, names))
     for disk in disks:
         own_disks.take_off(host, disk)
+    left_behind = shutting_out.hosts_left_behind(host.cluster, names)
     if own:
         members = host.cluster.membership().list().members
         others = [member.grpc_address for member in members if member.node_id != own.node_id]
@@ -138,7 +150,8 @@ def _leave_cluster(host: Host, consent: retiring.Consent) -> list[str]:
         retiring.remove_metaserver(host.cluster, own.node_id)
         host.services.remove("metaserver")
         shutil.rmtree(host.layout.metaserver_dir, ignore_errors=True)
-    return retiring.advice_after_removal(len(host.cluster.status().metaservers))
+    advice = retiring.advice_after_removal(len(host.cluster.status().metaservers))
+    return shutting_out.replace_secret(host.cluster, left_behind, host.note, is_own=True) + advice
 
 
 def _clean(layout: Layout, services: Services) -> None:

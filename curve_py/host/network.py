@@ -1,6 +1,6 @@
-"""The network side of a host's setup: its address, its ports, and the fetch of the credentials.
+"""The network side of a host's setup: its address, its ports, its token and its credentials.
 
-Changes nothing. Blocks (network), for a bounded time.
+Changes nothing on the host. Blocks (network), for a bounded time.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 import urllib3
 
 from curve_py.addresses import is_loopback, numeric_address, parse_address, source_address
+from curve_py.client import Cluster
 from curve_py.errors import (
     ConfigError,
     ConflictError,
@@ -22,6 +23,7 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
+from curve_py.proto.join_pb2 import IssueJoinTokenRequest
 from curve_py.service.joining import (
     ANSWER_BYTES_MAX,
     JOIN_PATH,
@@ -80,6 +82,21 @@ def check_ports(address: str, ports: Iterable[int]) -> None:
                     "Stop the program that `ss -ltnp` shows there.",
                 ) from None
             raise ConfigError(f"This host cannot listen on {address}.", _GIVE_ADDRESS) from None
+
+
+def issue_token(
+    cluster: Cluster,
+    http_addresses: Sequence[str],
+    seconds: int,
+    node_only: bool = False,
+    services: Sequence[str] = (),
+) -> JoinToken:
+    """Raises CurveError."""
+    request = IssueJoinTokenRequest(valid_seconds=seconds, node_only=node_only, services=services)
+    issued = cluster.client.call("IssueJoinToken", request)
+    if issued.key:
+        return JoinToken(http_addresses, issued.token_id, issued.key)
+    return JoinToken.derive(cluster.credential.secret(), http_addresses, issued.token_id)
 
 
 def fetch_credentials(token: JoinToken, node: NodeClaim | None) -> Credentials | NodeGrant:

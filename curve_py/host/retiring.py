@@ -20,6 +20,7 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
+from curve_py.host import shutting_out
 from curve_py.host.retiring_services import check_replaceable, retire_services, services_of
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.host_pb2 import ListHostsRequest
@@ -40,7 +41,8 @@ class RemovedHost:
     store_ids: list[str]
     metaserver_ids: list[str]
     volumes: list[str]  # whose attachments and publications there have ended
-    keys: list[str]
+    keys: list[str]  # and join tokens
+    advice: list[str]
 
 
 def settled_stores(cluster: Cluster) -> list[ChunkserverInfo]:
@@ -129,7 +131,7 @@ def remove_host(
     stores, metaservers = _servers_of(cluster, name)
     nodes = {name, *(store.server for store in stores)}
     in_use = _uses(cluster, nodes)
-    keys = [k.name for k in cluster.keys().list() if k.role == "node" and k.subject in nodes]
+    keys = shutting_out.keys_of(cluster, nodes)
     if not (stores or keys) and (address := _last_address(cluster, name)):
         others, found = _servers_of(cluster, address)
         metaservers = found if all(s.life == "removed" for s in others) else metaservers
@@ -162,24 +164,31 @@ def remove_host(
     for node, roles in () if consent.accept_risk else services.items():
         check_replaceable(cluster, node, roles)
     retire_stores(cluster, [store.store_id for store in stores], consent, note)
+    tokens = shutting_out.revoke_tokens_of(cluster, nodes)
     retired = [key for node in services for key in retire_services(cluster, node, services[node])]
     for volume_id, _, node in in_use:
         request = pb.UnpublishVolumeRequest(volume_id=volume_id, node_id=node)
         cluster.client.call("UnpublishVolume", request, FENCE_SECONDS)
+    had_keyring = bool(stores or metaservers)
+    names = nodes | {_address(store.data_address) for store in stores}
+    left_behind = shutting_out.hosts_left_behind(cluster, names) if had_keyring else []
     for member in metaservers:
         remove_metaserver(cluster, member.node_id)
-    for key in keys:
-        cluster.keys().revoke(key, forget=True)
+    shutting_out.revoke_keys(cluster, keys)
+    advice = []
+    if had_keyring:
+        advice = shutting_out.replace_secret(cluster, left_behind, note, is_own=False)
     return RemovedHost(
         [store.store_id for store in stores],
         [member.node_id for member in metaservers],
         [volume for _, volume, _ in in_use],
-        [*keys, *retired],
+        [*(key.name for key in keys), *retired, *tokens],
+        advice,
     )
 
 
 def advice_after_removal(metaserver_count: int) -> list[str]:
-    advice = ["The host knew the cluster's secret. `curve security rotate-secret` replaces it."]
+    advice = []
     if metaserver_count == 1:
         advice.append(
             "The cluster has one metaserver, and cannot bear its loss. Run "

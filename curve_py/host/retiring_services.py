@@ -11,15 +11,25 @@ from collections.abc import Collection
 from curve_py.access.host_keys import SERVICE_ROLES, host_key_name
 from curve_py.access.key import Role
 from curve_py.client import Cluster
+from curve_py.client.access.keys import KeyInfo
 from curve_py.errors import ConflictError, NotFoundError
 
 _DOWN_SECONDS = 30.0
 
 
 def services_of(cluster: Cluster, host: str) -> list[str]:
-    """Those that have a key from `curve join`, even a revoked one."""
-    names = {key.name for key in cluster.keys().list()}
-    return [role for role in SERVICE_ROLES if host_key_name(role, host) in names]
+    """Those that have a key, even a revoked one."""
+    roles = {key.role for key in _service_keys(cluster, host)}
+    return [role for role in SERVICE_ROLES if role in roles]
+
+
+def _service_keys(cluster: Cluster, host: str) -> list[KeyInfo]:
+    return [
+        key
+        for key in cluster.keys().list()
+        if key.role in SERVICE_ROLES
+        and (key.name == host_key_name(key.role, host) or key.subject == host != "")
+    ]
 
 
 def check_replaceable(cluster: Cluster, host: str, roles: Collection[str]) -> None:
@@ -48,14 +58,14 @@ def check_replaceable(cluster: Cluster, host: str, roles: Collection[str]) -> No
 
 def retire_services(cluster: Cluster, host: str, roles: Collection[str]) -> list[str]:
     """Returns the keys that it has deleted. Raises CurveError."""
-    keys = []
-    for role in (each for each in services_of(cluster, host) if each in roles):
-        keys.append(key := host_key_name(role, host))
-        if role == Role.GATEWAY:
-            cluster.keys().revoke(key)  # it cannot register again, and a repetition still finds it
-            _forget_gateway(cluster, host)
-        cluster.keys().revoke(key, forget=True)
-    return keys
+    keys = [key for key in _service_keys(cluster, host) if key.role in roles]
+    if gateways := [key for key in keys if key.role == Role.GATEWAY]:
+        for key in gateways:  # It cannot register again, and a repetition still finds it.
+            cluster.keys().revoke(key.name)
+        _forget_gateway(cluster, host)
+    for key in keys:
+        cluster.keys().revoke(key.name, forget=True)
+    return [key.name for key in keys]
 
 
 def _forget_gateway(cluster: Cluster, name: str) -> None:

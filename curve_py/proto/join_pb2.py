@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19\x63urve_py/proto/join.proto\x12\x08\x63urve.v1\x1a\x1b\x63urve_py/proto/common.proto\"|\n\x15IssueJoinTokenRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x15\n\rvalid_seconds\x18\x02 \x01(\r\x12\x11\n\tnode_only\x18\x03 \x01(\x08\x12\x10\n\x08services\x18\x04 \x03(\t\"0\n\x0fIssuedJoinToken\x12\x10\n\x08token_id\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\x0c\"\x93\x02\n\x10\x41\x64mitNodeRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\x12\n\npublic_key\x18\x03 \x01(\x0c\x12\x12\n\ncheck_only\x18\x04 \x01(\x08\x12\x11\n\tnode_only\x18\x05 \x01(\x08\x12\x13\n\x0bgets_secret\x18\x06 \x01(\x08\x12\x41\n\x0cservice_keys\x18\x07 \x03(\x0b\x32+.curve.v1.AdmitNodeRequest.ServiceKeysEntry\x1a\x32\n\x10ServiceKeysEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"F\n\x0c\x41\x64mittedNode\x12\x12\n\ncluster_id\x18\x01 \x01(\x0c\x12\x10\n\x08key_name\x18\x02 \x01(\t\x12\x10\n\x08services\x18\x03 \x03(\t2\x9c\x01\n\x0bJoinService\x12L\n\x0eIssueJoinToken\x12\x1f.curve.v1.IssueJoinTokenRequest\x1a\x19.curve.v1.IssuedJoinToken\x12?\n\tAdmitNode\x12\x1a.curve.v1.AdmitNodeRequest\x1a\x16.curve.v1.AdmittedNodeb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19\x63urve_py/proto/join.proto\x12\x08\x63urve.v1\x1a\x1b\x63urve_py/proto/common.proto\"|\n\x15IssueJoinTokenRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x15\n\rvalid_seconds\x18\x02 \x01(\r\x12\x11\n\tnode_only\x18\x03 \x01(\x08\x12\x10\n\x08services\x18\x04 \x03(\t\"0\n\x0fIssuedJoinToken\x12\x10\n\x08token_id\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\x0c\"\xa5\x02\n\x10\x41\x64mitNodeRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\x12\n\npublic_key\x18\x03 \x01(\x0c\x12\x12\n\ncheck_only\x18\x04 \x01(\x08\x12\x11\n\tnode_only\x18\x05 \x01(\x08\x12\x13\n\x0bgets_secret\x18\x06 \x01(\x08\x12\x41\n\x0cservice_keys\x18\x07 \x03(\x0b\x32+.curve.v1.AdmitNodeRequest.ServiceKeysEntry\x12\x10\n\x08token_id\x18\x08 \x01(\t\x1a\x32\n\x10ServiceKeysEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"F\n\x0c\x41\x64mittedNode\x12\x12\n\ncluster_id\x18\x01 \x01(\x0c\x12\x10\n\x08key_name\x18\x02 \x01(\t\x12\x10\n\x08services\x18\x03 \x03(\t2\x9c\x01\n\x0bJoinService\x12L\n\x0eIssueJoinToken\x12\x1f.curve.v1.IssueJoinTokenRequest\x1a\x19.curve.v1.IssuedJoinToken\x12?\n\tAdmitNode\x12\x1a.curve.v1.AdmitNodeRequest\x1a\x16.curve.v1.AdmittedNodeb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -39,11 +39,11 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_ISSUEDJOINTOKEN']._serialized_start=194
   _globals['_ISSUEDJOINTOKEN']._serialized_end=242
   _globals['_ADMITNODEREQUEST']._serialized_start=245
-  _globals['_ADMITNODEREQUEST']._serialized_end=520
-  _globals['_ADMITNODEREQUEST_SERVICEKEYSENTRY']._serialized_start=470
-  _globals['_ADMITNODEREQUEST_SERVICEKEYSENTRY']._serialized_end=520
-  _globals['_ADMITTEDNODE']._serialized_start=522
-  _globals['_ADMITTEDNODE']._serialized_end=592
-  _globals['_JOINSERVICE']._serialized_start=595
-  _globals['_JOINSERVICE']._serialized_end=751
+  _globals['_ADMITNODEREQUEST']._serialized_end=538
+  _globals['_ADMITNODEREQUEST_SERVICEKEYSENTRY']._serialized_start=488
+  _globals['_ADMITNODEREQUEST_SERVICEKEYSENTRY']._serialized_end=538
+  _globals['_ADMITTEDNODE']._serialized_start=540
+  _globals['_ADMITTEDNODE']._serialized_end=610
+  _globals['_JOINSERVICE']._serialized_start=613
+  _globals['_JOINSERVICE']._serialized_end=769
 # @@protoc_insertion_point(module_scope)

@@ -28,7 +28,7 @@ class IssuedJoinToken(_message.Message):
     def __init__(self, token_id: _Optional[str] = ..., key: _Optional[bytes] = ...) -> None: ...
 
 class AdmitNodeRequest(_message.Message):
-    __slots__ = ("header", "node_id", "public_key", "check_only", "node_only", "gets_secret", "service_keys")
+    __slots__ = ("header", "node_id", "public_key", "check_only", "node_only", "gets_secret", "service_keys", "token_id")
     class ServiceKeysEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -43,6 +43,7 @@ class AdmitNodeRequest(_message.Message):
     NODE_ONLY_FIELD_NUMBER: _ClassVar[int]
     GETS_SECRET_FIELD_NUMBER: _ClassVar[int]
     SERVICE_KEYS_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_ID_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     node_id: str
     public_key: bytes
@@ -50,7 +51,8 @@ class AdmitNodeRequest(_message.Message):
     node_only: bool
     gets_secret: bool
     service_keys: _containers.ScalarMap[str, bytes]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., node_id: _Optional[str] = ..., public_key: _Optional[bytes] = ..., check_only: _Optional[bool] = ..., node_only: _Optional[bool] = ..., gets_secret: _Optional[bool] = ..., service_keys: _Optional[_Mapping[str, bytes]] = ...) -> None: ...
+    token_id: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., node_id: _Optional[str] = ..., public_key: _Optional[bytes] = ..., check_only: _Optional[bool] = ..., node_only: _Optional[bool] = ..., gets_secret: _Optional[bool] = ..., service_keys: _Optional[_Mapping[str, bytes]] = ..., token_id: _Optional[str] = ...) -> None: ...
 
 class AdmittedNode(_message.Message):
     __slots__ = ("cluster_id", "key_name", "services")

@@ -50,8 +50,7 @@ class JoinServiceServicer:
     """Missing associated documentation comment in .proto file."""
 
     def IssueJoinToken(self, request, context):
-        """It needs TLS, because the answer is a secret.
-        """
+        """Missing associated documentation comment in .proto file."""
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')

@@ -11,7 +11,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class KeyInfo(_message.Message):
-    __slots__ = ("name", "role", "pool", "subject", "created_at_ms", "revoked_at_ms", "backups")
+    __slots__ = ("name", "role", "pool", "subject", "created_at_ms", "revoked_at_ms", "backups", "expires_at_ms", "made_by")
     NAME_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
     POOL_FIELD_NUMBER: _ClassVar[int]
@@ -19,6 +19,8 @@ class KeyInfo(_message.Message):
     CREATED_AT_MS_FIELD_NUMBER: _ClassVar[int]
     REVOKED_AT_MS_FIELD_NUMBER: _ClassVar[int]
     BACKUPS_FIELD_NUMBER: _ClassVar[int]
+    EXPIRES_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    MADE_BY_FIELD_NUMBER: _ClassVar[int]
     name: str
     role: str
     pool: str
@@ -26,7 +28,9 @@ class KeyInfo(_message.Message):
     created_at_ms: int
     revoked_at_ms: int
     backups: _transfer_pb2.BackupOrders
-    def __init__(self, name: _Optional[str] = ..., role: _Optional[str] = ..., pool: _Optional[str] = ..., subject: _Optional[str] = ..., created_at_ms: _Optional[int] = ..., revoked_at_ms: _Optional[int] = ..., backups: _Optional[_Union[_transfer_pb2.BackupOrders, _Mapping]] = ...) -> None: ...
+    expires_at_ms: int
+    made_by: str
+    def __init__(self, name: _Optional[str] = ..., role: _Optional[str] = ..., pool: _Optional[str] = ..., subject: _Optional[str] = ..., created_at_ms: _Optional[int] = ..., revoked_at_ms: _Optional[int] = ..., backups: _Optional[_Union[_transfer_pb2.BackupOrders, _Mapping]] = ..., expires_at_ms: _Optional[int] = ..., made_by: _Optional[str] = ...) -> None: ...
 
 class CreateKeyRequest(_message.Message):
     __slots__ = ("header", "name", "role", "pool", "subject", "public_key", "enrol")

@@ -84,7 +84,7 @@ class KeyServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def RevokeKey(self, request, context):
-        """Answers once the key's attachments are fenced.
+        """Answers once the key's attachments are fenced. It also revokes a join token.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -1,9 +1,10 @@
 """Join tokens, and the exchange in which a new host trades one for the keyring or a node key.
 
 A token holds a key that the metaservers derive from the secret and the token's id, so they store
-nothing. The key never travels. Request and answer are JSON Web Tokens (RFC 7519) that it signs, so
-each side knows the other. The request names a new age recipient, to which the answer is encrypted:
-a recorded exchange stays unreadable even if the token becomes known later. No I/O; any thread.
+no secret for it. The key never travels. Request and answer are JSON Web Tokens (RFC 7519) that it
+signs, so each side knows the other. The request names a new age recipient, to which the answer is
+encrypted: a recorded exchange stays unreadable even if the token becomes known later.
+No I/O; any thread.
 """
 
 from __future__ import annotations
@@ -25,13 +26,14 @@ from curve_py import clock
 from curve_py.access.encoding import TEXT_BYTES_MAX, decode, encode
 from curve_py.access.host_keys import SERVICE_ROLES
 from curve_py.access.keyring import Keyring
+from curve_py.access.token_names import BY_INIT, token_name
 from curve_py.addresses import parse_addresses
 from curve_py.errors import CurveError, ErrorKind, InvalidError, UnauthenticatedError, error_of_kind
 
 JOIN_PATH = "/join"
 MESSAGE_BYTES_MAX = 16 * 1024  # of a token and of a request
 ANSWER_BYTES_MAX = 4 * TEXT_BYTES_MAX
-_VALID_SECONDS_MAX = 30 * 86400  # because a single token cannot be revoked
+_VALID_SECONDS_MAX = 30 * 86400
 _NODE_ONLY = ".node"
 NEW_TOKEN = "`curve join-token` on a host with servers prints a new one."
 _PREFIX = "curve1-"
@@ -84,8 +86,8 @@ def check_validity(seconds: int) -> None:
 @dataclass(frozen=True, slots=True)
 class JoinToken:
     http_addresses: Sequence[str]
-    # With dots between them: the time at which it expires, random digits, and perhaps services and
-    # "node". That word is last, because by it older metaservers know to withhold the secret.
+    # With dots between them: the time at which it expires, random digits, its maker, and perhaps
+    # services and "node". That word is last, because by it older metaservers withhold the secret.
     token_id: str
     key: bytes = field(repr=False)
 
@@ -97,11 +99,17 @@ class JoinToken:
         expires_at_seconds: int,
         node_only: bool = False,
         services: Collection[str] = (),
+        *,
+        maker: str = BY_INIT,
     ) -> JoinToken:
         check_services(services)
         kind = "".join(f".{role}" for role in SERVICE_ROLES if role in services)
         kind += _NODE_ONLY if node_only or services else ""
-        token_id = f"{expires_at_seconds}.{secrets.token_hex(4)}{kind}"
+        token_id = f"{expires_at_seconds}.{secrets.token_hex(4)}.{maker}{kind}"
+        return cls.derive(secret, http_addresses, token_id)
+
+    @classmethod
+    def derive(cls, secret: bytes, http_addresses: Sequence[str], token_id: str) -> JoinToken:
         return cls(http_addresses, token_id, _key(secret, token_id))
 
     @classmethod
@@ -123,6 +131,11 @@ class JoinToken:
     def text(self) -> str:
         content = f"{','.join(self.http_addresses)} {self.token_id} ".encode() + self.key
         return _PREFIX + base64.urlsafe_b64encode(content).decode().rstrip("=")
+
+    @property
+    def name(self) -> str:
+        """As `curve key list` shows it."""
+        return token_name(self.token_id)
 
     @property
     def expires_at_seconds(self) -> int:
@@ -186,7 +199,7 @@ def verify_request(keyring: Keyring, request: bytes) -> VerifiedRequest:
     for secret in keyring.secrets:
         try:
             token_id = jwt.get_unverified_header(request)["kid"]
-            token = JoinToken((), token_id, _key(secret, token_id))
+            token = JoinToken.derive(secret, (), token_id)
             claims = jwt.decode(request, token.key, [_ALGORITHM], audience="metaserver")
             recipient = Recipient.from_str(str(claims["recipient"]))
             node = _claim_of(claims["node"]) if claims.get("node") else None

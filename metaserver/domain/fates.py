@@ -39,9 +39,9 @@ CLAIMS_TAKEN = Recovered("A restored cluster takes over the claims in the reposi
 
 KEYS = Undone(
     "keys",
-    "The keys are those of the backup. A key that was revoked later is valid again, with its "
-    "schedules, and one that was created later is unknown.",
-    "Check `curve key list`, and revoke or create those keys again.",
+    "The keys and join tokens are the newest that the backup or the stores' copy has. Changes "
+    "that had reached neither are undone.",
+    "Check `curve key list`.",
     "keys_restored",
 )
 SIZES = Undone(

@@ -8,6 +8,7 @@ RefusedError. Thread: the asyncio loop.
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import Any, NoReturn
 
 from curve_py.access.key import Role
@@ -40,6 +41,30 @@ def valid_key(state: MetaState, name: str, created_at_ms: int = 0) -> KeyRecord:
 def is_revoked(state: MetaState, owner: Owner) -> bool:
     key = state.keys.get(owner.key)
     return bool(owner.key) and (key is None or not key.public_keys or key.as_owner != owner)
+
+
+def has_lost_pool(state: MetaState, node_id: str, pool: str, *revoked: KeyRecord) -> bool:
+    """Whether the node has had keys for this pool, and all are revoked. The state may have
+    forgotten the `revoked` ones.
+    """
+    keys = [
+        key
+        for key in chain(state.keys.values(), revoked)
+        if key.subject == node_id and key.role is Role.NODE and key.pool in ("", pool)
+    ]
+    return bool(keys) and not any(key.public_keys and key not in revoked for key in keys)
+
+
+def check_not_revoked(state: MetaState, node_id: str, volume_id: int) -> None:
+    """For a publication by NFS or NVMe, which the node could use without a key."""
+    volume = state.volumes.get(volume_id)
+    if volume and has_lost_pool(state, node_id, state.pools[volume.pool_id].name):
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"The key of the node {node_id} was revoked.",
+            "If you trust the node again, give it a new key, or drop the old one with "
+            "`curve key revoke NAME --forget`.",
+        )
 
 
 def in_pool(state: MetaState, key: KeyRecord, *volume_ids: int) -> bool:

@@ -20,7 +20,7 @@ from metaserver.domain.lineage import Lineage
 from metaserver.domain.log_version import LOG_0_1, LOG_0_2
 from metaserver.domain.results import PostponedError, Reason, RefusedError
 from metaserver.domain.snapshot_index import By, SnapshotIndex, ids_after
-from metaserver.features.access.records import KeyRecord
+from metaserver.features.access.records import JoinTokenRecord, KeyRecord
 from metaserver.features.attachments.records import Node
 from metaserver.features.chunkservers.records import (
     Chunkserver,
@@ -148,6 +148,7 @@ class MetaState:
         self.restoration: Restoration | None = None  # of the last restore
         self.events = EventTable()
         self.keys: dict[str, KeyRecord] = {}
+        self.join_tokens: dict[str, JoinTokenRecord] = {}
         self.remembered: dict[bytes, Remembered] = {}
         self.remembered_order: deque[bytes] = deque()
         # Derived, never in a snapshot:

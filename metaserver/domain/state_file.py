@@ -29,7 +29,7 @@ from metaserver.domain.codec import (
 )
 from metaserver.domain.log_version import LOG_0_2, LOG_0_6, NEWEST
 from metaserver.domain.state import Counters, MetaState, Remembered
-from metaserver.features.access.records import KeyRecord
+from metaserver.features.access.records import JoinTokenRecord, KeyRecord
 from metaserver.features.attachments.records import NODE_CHARACTERS_MAX_FORMERLY, Node
 from metaserver.features.chunkservers.records import Chunkserver, Silence, StoreMark
 from metaserver.features.events.records import Event
@@ -96,6 +96,7 @@ _TABLES: dict[type, tuple[str, str]] = {
     Policy: ("policies", "name"),
     KeyRecord: ("keys", "name"),
     Mirror: ("mirrors", "name"),
+    JoinTokenRecord: ("join_tokens", "name"),
 }
 
 

@@ -25,7 +25,9 @@ from metaserver.api.servicer import Servicer
 from metaserver.domain.ports import ChunkserverGateway, RaftNode
 from metaserver.entrypoints.settings import MetaserverSettings
 from metaserver.features.access.join_rpc import JoinCalls
+from metaserver.features.access.join_tokens import JoinTokens
 from metaserver.features.access.login_rpc import LoginCalls
+from metaserver.features.access.revoking import Revoking
 from metaserver.features.access.rpc import KeyCalls
 from metaserver.features.access.security import Security
 from metaserver.features.access.security_rpc import SecurityCalls
@@ -268,10 +270,11 @@ def assemble(
     base = meta, credential
     maintenance = Maintenance(meta, ask_statuses)
     inspections, hear = Inspections(replicator, gateway, health), restore.surveyor.hear
+    revoking, tokens = Revoking(meta, shares, copy_keeper.catch_up), JoinTokens(*base)
     exports, tasks, keys = (
         GatewayCalls(*base, gateways),
         TransferCalls(*base, workers),
-        KeyCalls(*base),
+        KeyCalls(*base, revoking, tokens),
     )
     journal, address = recovery.journal, settings.advertised
     status = StatusCalls(
@@ -309,11 +312,16 @@ def assemble(
         ChunkserverCalls(
             *base, marks, foreign_stores, maintenance, inspections, hear, pools.narrow
         ),
-        PoolCalls(*base, pools, Headroom(replicator, gateway, health)),
+        PoolCalls(
+            *base,
+            pools,
+            Headroom(replicator, gateway, health),
+            revoking.revoke_keys_of_missing_pool,
+        ),
         ReplicaCalls(*base, journal, workers),
         LossCalls(*base, write_offs),
         SecurityCalls(*base, security),
-        JoinCalls(*base, keys),
+        JoinCalls(*base, keys, tokens),
         LoginCalls(replicator, keys, settings.kubernetes_audience, settings.kubernetes_accounts),
         MemberCalls(*base, membership, listed, node, security.adopt_defaults),
         HistoryCalls(*base, listed, node, reopen),

@@ -390,6 +390,28 @@ def test_a_strict_cluster_comes_back_with_its_keys_after_a_rotation(site, tmp_pa
         assert client.security().status().strict
 
 
+def test_a_backup_revives_no_key_that_was_revoked_after_it(site, tmp_path):
+    def create(name, *options):
+        site.curve(
+            "key", "create", name, "--role", "admin", "--output", f"{tmp_path}/{name}", *options
+        )
+
+    site.up("--strict", "--metaservers", "1")
+    for name in ("kept", "revoked", "forgotten"):
+        create(name)
+    token = site.curve("join-token")["token_name"]
+    site.back_up()
+    create("later")
+    site.curve("pool", "create", "new", "--copysets", "1")
+    create("of-new", "--pool", "new")
+    site.curve("key", "revoke", "revoked", token)
+    site.curve("key", "revoke", "forgotten", "--forget")
+    site.lose_metaservers()
+    site.restore()
+    found = {key["name"]: not key["revoked_at_ms"] for key in site.curve("key", "list")["keys"]}
+    assert found == {"kept": True, "later": True, "revoked": False, token: False, "of-new": False}
+
+
 @pytest.mark.long
 def test_an_old_keyring_cannot_undo_a_security_setting(site, tmp_path):
     site.up("--strict", "--metaservers", "1", "--chunkservers", "1")

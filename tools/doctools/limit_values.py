@@ -36,7 +36,7 @@ from metaserver.api.rest.shapes import PAGE_DEFAULT, PAGE_MAX
 from metaserver.domain.fencing import REVOKED_MAX
 from metaserver.domain.limits import TRASH_SECONDS_MAX
 from metaserver.entrypoints.rest.guard import BODY_BYTES_MAX
-from metaserver.features.access.commands import KEYS_MAX, PUBLIC_KEYS_MAX
+from metaserver.features.access.commands import JOIN_TOKENS_MAX, KEYS_MAX, PUBLIC_KEYS_MAX
 from metaserver.features.access.commands import NAME_CHARACTERS_MAX as KEY_NAME_CHARACTERS_MAX
 from metaserver.features.attachments.commands.publications import PUBLICATIONS_MAX
 from metaserver.features.backups.commands.notes import DAMAGED_MAX
@@ -143,6 +143,7 @@ def _access() -> dict[str, str]:
         "certificate_lifetime": duration(certificates.SERVER_LIFETIME.total_seconds()),
         "clock_skew": duration(WINDOW_MS / 1000),
         "key_name_characters": count(KEY_NAME_CHARACTERS_MAX),
+        "join_tokens": count(JOIN_TOKENS_MAX),
         "key_pairs": count(PUBLIC_KEYS_MAX),
         "keys": count(KEYS_MAX),
         "luks_header": format_size(header.HEADER_BYTES),

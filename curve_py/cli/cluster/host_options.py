@@ -83,7 +83,11 @@ def valid_seconds(valid_for: str) -> int:
 
 
 def token_fields(token: JoinToken) -> dict[str, Any]:
-    return {"token": token.text, "expires_at_ms": 1000 * token.expires_at_seconds}
+    return {
+        "token": token.text,
+        "token_name": token.name,
+        "expires_at_ms": 1000 * token.expires_at_seconds,
+    }
 
 
 def outcome_fields(outcome: Outcome) -> dict[str, Any]:

@@ -8,14 +8,16 @@ from typing import Annotated
 
 import typer
 
+from curve_py.access.credential import Credential
+from curve_py.access.token_names import BY_INIT, BY_RESTORE
 from curve_py.cli.authority_options import CaCertOption, CaKeyOption, read_authority
 from curve_py.cli.cluster import host_options as shared
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
+from curve_py.client import Cluster
 from curve_py.discovery.host_layout import METASERVER_PORTS, Layout
 from curve_py.durations import format_duration
 from curve_py.errors import InvalidError
-from curve_py.service.secret import load_secret
 from curve_py.sizes import parse_size
 
 
@@ -47,7 +49,7 @@ def run(
     json: JsonOption = False,
 ) -> None:
     """Create a cluster on this host, and print a token for others."""
-    from curve_py.host.network import listen_addresses  # too slow for a --help
+    from curve_py.host.network import issue_token, listen_addresses  # too slow for a --help
     from curve_py.host.setup import Options, Setup
     from curve_py.service.joining import JoinToken
 
@@ -75,14 +77,21 @@ def run(
         outcome = setup.init_for_restore(secret_file)
     else:
         outcome = setup.init(strict=not is_open, authority=authority)
-    http_address = listen_addresses(outcome.record.address, METASERVER_PORTS)["http_listen"]
-    secret, expiry = load_secret(layout.secret_file), int(time.time()) + seconds
-    issued = shared.token_fields(JoinToken.issue(secret, [http_address], expiry))
+    listen = listen_addresses(outcome.record.address, METASERVER_PORTS)
+    addresses, credential = [listen["http_listen"]], Credential.load_for_server(layout.secret_file)
+    if outcome.is_started and not restore:
+        with Cluster([listen["grpc_listen"]], credential) as cluster:
+            token = issue_token(cluster, addresses, seconds)
+    else:  # The leader stores such a token when the first host uses it.
+        maker, expiry = BY_RESTORE if restore else BY_INIT, int(time.time()) + seconds
+        token = JoinToken.issue(credential.secret(), addresses, expiry, maker=maker)
     output.result(
-        {**shared.outcome_fields(outcome), **issued},
+        {**shared.outcome_fields(outcome), **shared.token_fields(token)},
         *shared.outcome_lines(outcome),
         *(["Run `curve join --metaserver` on each other host that had one."] if restore else ()),
         f"Run this on each {'reinstalled' if restore else 'other'} host within "
-        f"{format_duration(seconds)}. Keep the token secret.",
-        f"    curve join {issued['token']} --disk PATH...",
+        f"{format_duration(seconds)}:",
+        "    curve join - --disk PATH...",
+        "It asks for this token. Keep the token secret.",
+        f"    {token.text}",
     )

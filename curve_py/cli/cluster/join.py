@@ -20,7 +20,7 @@ def run(
     token: Annotated[
         str | None,
         typer.Argument(
-            help="The join token, or - for standard input. A host with servers needs none."
+            help="- reads the join token from standard input. A host with servers needs none."
         ),
     ] = None,
     more_disks: shared.MoreDisks = None,
@@ -110,7 +110,10 @@ def _read(path: Path, bytes_max: int) -> str:
     is_stdin = path == Path("-")
     try:
         with open(0 if is_stdin else expand_home(path), "rb", closefd=not is_stdin) as file:
-            return decode_text(file.readline(bytes_max) if file.isatty() else file.read(bytes_max))
+            if not file.isatty():
+                return decode_text(file.read(bytes_max))
+            Output(False).note("Paste the join token, and press Enter.")
+            return decode_text(file.readline(bytes_max))
     except (OSError, UnicodeDecodeError) as error:
         cause = error.strerror if isinstance(error, OSError) else "it is not text"
         raise InvalidError(

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from typing import Annotated
 
 import typer
 
-from curve_py.access.keyring import Keyring
 from curve_py.cli.cluster import host_options as shared
 from curve_py.cli.cluster.dashboard import http_addresses
 from curve_py.cli.options import DirOption, JsonOption
@@ -17,7 +15,6 @@ from curve_py.client.access.security import prepare_for_keys
 from curve_py.client.core import calls
 from curve_py.discovery.resolve import resolve
 from curve_py.durations import format_duration
-from curve_py.proto.join_pb2 import IssueJoinTokenRequest
 
 
 def run(
@@ -39,8 +36,7 @@ def run(
     json: JsonOption = False,
 ) -> None:
     """Print a token with which other hosts can join the cluster."""
-    from curve_py.host.network import services_unsupported  # too slow for a --help
-    from curve_py.service.joining import JoinToken
+    from curve_py.host.network import issue_token, services_unsupported  # too slow for a --help
 
     seconds = shared.valid_seconds(valid_for)
     services = shared.chosen_services(gateway, share_server, worker)
@@ -51,16 +47,7 @@ def run(
         addresses = list(http_addresses(members, credential).values())
         if node and not credential.held().trusted:
             calls.run(cluster.client, prepare_for_keys())
-        if isinstance(held := credential.held(), Keyring) and not held.trusted:  # there is no TLS
-            token = JoinToken.issue(
-                held.secret, addresses, int(time.time()) + seconds, node, services
-            )
-        else:
-            request = IssueJoinTokenRequest(
-                valid_seconds=seconds, node_only=node, services=services
-            )
-            issued = cluster.client.call("IssueJoinToken", request)
-            token = JoinToken(addresses, issued.token_id, issued.key)
+        token = issue_token(cluster, addresses, seconds, node, services)
     if not token.admits(services):
         raise services_unsupported()
     output = Output(json)
@@ -70,5 +57,6 @@ def run(
     options = "".join(f" --{role}" for role in services) if node else " --disk PATH..."
     output.note(
         f"For {format_duration(seconds)}, anyone with this token can get {gain}. "
-        f"On the new host, run: curve join TOKEN{options}"
+        f"`curve key revoke {token.name}` ends it. "
+        f"On the new host, run this and paste the token: curve join -{options}"
     )

@@ -24,7 +24,7 @@ def run(
 ) -> None:
     """Remove another host's servers, services, attachments and keys from the cluster.
 
-    On a host that still works, `curve leave` does this and also cleans the host.
+    It may replace the secret. On a working host, `curve leave` does this and cleans the host.
     """
     from curve_py.host import retiring  # too slow for a --help
 
@@ -41,5 +41,5 @@ def run(
             "if there is none."
         )
     if removed.store_ids or removed.metaserver_ids:
-        advice += retiring.advice_after_removal(len(status.metaservers))
+        advice += [*removed.advice, *retiring.advice_after_removal(len(status.metaservers))]
     output.result({**asdict(removed), "advice": advice}, f"The host {name} is removed.", *advice)

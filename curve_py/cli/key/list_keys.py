@@ -17,7 +17,7 @@ def run(
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """List the keys with their roles."""
+    """List the keys with their roles, and the join tokens."""
     with Cluster.connect(dir) as cluster:
         keys = cluster.keys().list()
         if pool:
@@ -25,7 +25,7 @@ def run(
             find_pool(cluster, pool)
     Output(json, wide).table(
         {"keys": [asdict(each) for each in keys]},
-        ("name", "role", "pool", "acts as", "+created", "revoked"),
+        ("name", "role", "pool", "acts as", "+created", "+made by", "+expires", "revoked"),
         [
             (
                 each.name,
@@ -33,6 +33,8 @@ def run(
                 each.pool or "-",
                 each.subject or "-",
                 time_text(each.created_at_ms),
+                each.made_by or "-",
+                time_text(each.expires_at_ms) if each.expires_at_ms else "-",
                 time_text(each.revoked_at_ms) if each.revoked_at_ms else "-",
             )
             for each in keys

@@ -13,6 +13,8 @@ from curve_py.cli.output import Output
 from curve_py.cli.verb import NamesArgument, for_each
 from curve_py.client import Cluster
 
+_NAMED_MAX = 20
+
 
 def run(
     names: NamesArgument,
@@ -27,17 +29,22 @@ def run(
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Revoke a key and its tokens. Programs that have attached volumes with it get I/O errors.
+    """Revoke a key with its tokens, or a join token.
 
-    The schedules and backups that it has ordered send no more data, until `curve backup adopt`.
+    Programs that have attached volumes with the key get I/O errors. The schedules and backups that
+    it has ordered send no more data, until `curve backup adopt`.
     """
 
     def revoke(name: str) -> None:
         with Cluster.connect(dir) as cluster:
+            # A key that revokes itself could not ask afterwards.
+            made = _keys_made_by(cluster, name)
             key = cluster.keys().revoke(name, forget=forget, adopt=adopt)
         output = Output(json)
         lines = [
-            f"Key '{name}' is revoked, and its attachments are fenced.",
+            f"The join token '{name}' is revoked."
+            if key.expires_at_ms
+            else f"Key '{name}' is revoked, and its attachments are fenced.",
             *order_lines(key.backups),
         ]
         if any(each.paused for each in key.backups.orders):
@@ -48,11 +55,13 @@ def run(
                 "them. Remove those that you do not trust, and run: curve backup adopt --unowned"
             )
         output.result({"key": asdict(key)}, *lines)
-        if key.role == "node":
-            output.note(
-                "The node keeps its NFS mounts and NVMe connections until you unpublish those."
-            )
-        elif key.role == "admin" and not key.pool:
-            output.note("Keys that it has created stay valid. `curve events` shows what it did.")
+        if made:
+            output.note(f"The keys that it has made stay valid: {made}.")
 
     for_each(names, revoke, as_json=json)
+
+
+def _keys_made_by(cluster: Cluster, name: str) -> str:
+    keys = (key for key in cluster.keys().list() if not (key.revoked_at_ms or key.expires_at_ms))
+    names = [key.name for key in keys if key.made_by == name]
+    return ", ".join(names[:_NAMED_MAX]) + ", and more" * (len(names) > _NAMED_MAX)

@@ -69,7 +69,7 @@ class Keys:
         return run(self._client, create_key_file(name, role, file, pool, subject))
 
     def list(self) -> Sequence[KeyInfo]:
-        """Returns the keys by name, also the revoked ones."""
+        """Returns the keys and join tokens by name, also revoked ones."""
         return run(self._client, list_keys())
 
     def revoke(self, name: str, *, forget: bool = False, adopt: bool = False) -> RevokedKey:

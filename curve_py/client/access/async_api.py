@@ -72,7 +72,7 @@ class AsyncKeys:
         return await run_async(self._client, create_key_file(name, role, file, pool, subject))
 
     async def list(self) -> Sequence[KeyInfo]:
-        """Returns the keys by name, also the revoked ones."""
+        """Returns the keys and join tokens by name, also revoked ones."""
         return await run_async(self._client, list_keys())
 
     async def revoke(self, name: str, *, forget: bool = False, adopt: bool = False) -> RevokedKey:

@@ -26,6 +26,8 @@ class KeyInfo:
     subject: str  # the node id or the gateway name that the key acts as
     created_at_ms: int
     revoked_at_ms: int  # 0: the key is valid
+    expires_at_ms: int  # only of a join token, which has the role join-token
+    made_by: str  # a key or a join token; empty: the secret, or unknown
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""The commands that create and revoke keys.
+"""The commands that create and revoke keys and join tokens.
 
 Invariant (R12): no attachment that a revoked key `holds` stays valid. Revoking ends them in the
 same step, and a command that the key had under way is refused when it is applied.
@@ -12,20 +12,21 @@ from dataclasses import dataclass, replace
 from curve_py.access.key import Role
 from curve_py.types import NODE_CHARACTERS_MAX
 from metaserver.domain import fates
-from metaserver.domain.command import Command, handles
+from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, joined
 from metaserver.domain.fencing import without_attachments
 from metaserver.domain.key_scope import holds
-from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_6, since
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING
-from metaserver.features.access.records import KeyRecord, KeyRevoked
+from metaserver.features.access.records import JoinTokenRecord, KeyRecord, KeyRevoked
 from metaserver.features.backups.commands.owners import disown
 from metaserver.features.transfers.records import Owner
 
 KEYS_MAX = 100_000
+JOIN_TOKENS_MAX = 10_000
 PUBLIC_KEYS_MAX = 8
 NAME_CHARACTERS_MAX = 320  # a role's prefix and a node id
 _PUBLIC_KEY_BYTES = 32
@@ -154,3 +155,47 @@ def revoke_key(state: MetaState, command: RevokeKey) -> KeyRevoked:
         del state.keys[key.name]
     state.next_version()
     return KeyRevoked(key, tuple(fenced))
+
+
+@since(LOG_0_6)
+@dataclass(frozen=True, slots=True)
+class StoreJoinToken(Command[Done]):
+    """Also drops the records of expired tokens."""
+
+    token: JoinTokenRecord
+    request_id: bytes = b""
+
+
+@handles(StoreJoinToken, NOTHING, fates.KEYS, QUIET)
+def store_join_token(state: MetaState, command: StoreJoinToken) -> Done:
+    token = command.token
+    if token.name in state.join_tokens:
+        return Done(changed=False)
+    kept = {n: t for n, t in state.join_tokens.items() if t.expires_at_ms > token.created_at_ms}
+    if len(kept) >= JOIN_TOKENS_MAX:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"A cluster has at most {JOIN_TOKENS_MAX} join tokens that have not expired.",
+            "Use one token for several hosts, or wait until some expire.",
+        )
+    state.join_tokens = kept | {token.name: token}
+    state.next_version()
+    return Done(changed=True)
+
+
+@since(LOG_0_6)
+@dataclass(frozen=True, slots=True)
+class RevokeJoinToken(Command[JoinTokenRecord]):
+    request_id: bytes
+    at_ms: int
+    name: str
+
+
+@handles(RevokeJoinToken, NOTHING, fates.KEYS, lambda _, c: Text("key.revoke", c.name))
+def revoke_join_token(state: MetaState, command: RevokeJoinToken) -> JoinTokenRecord:
+    if (token := state.join_tokens.get(command.name)) is None:
+        raise RefusedError(Reason.NOT_FOUND, "The join token has expired.", "See: curve key list")
+    token = replace(token, revoked_at_ms=token.revoked_at_ms or command.at_ms)
+    state.join_tokens[token.name] = token
+    state.next_version()
+    return token

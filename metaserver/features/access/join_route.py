@@ -72,7 +72,7 @@ class JoinRoute:
         from curve_py.service.joining import Credentials, NodeGrant, token_remedy
 
         keyring = self._credential.keyring()
-        acting_for.set(f"{address} (join token {asked.token.token_id})")
+        acting_for.set(f"{address} (join token {asked.token.name})")
         services = asked.node.service_keys if asked.node else {}
         if services and not (keyring.trusted and asked.token.admits(services)):
             message = f"This join token does not admit a host with: {', '.join(services)}."
@@ -84,6 +84,7 @@ class JoinRoute:
                 check_only=asked.node.check_only,
                 node_only=asked.token.is_node_only,
                 service_keys=services,
+                token_id=asked.token.token_id,
             )
             admitted = await self._admit(request)
             cluster_id = uuid_text(admitted.cluster_id)
@@ -99,7 +100,7 @@ class JoinRoute:
                 "This join token admits only hosts without disks and without a metaserver.",
                 "`curve join-token` without options prints one for any host.",
             )
-        await self._admit(AdmitNodeRequest(gets_secret=True))
+        await self._admit(AdmitNodeRequest(gets_secret=True, token_id=asked.token.token_id))
         # No server would keep a node's keyring current. Its agent trades a bare secret for a key.
         return Credentials(
             Keyring((keyring.secret,)) if asked.node else keyring, [self._grpc_address]

@@ -13,8 +13,9 @@ from typing import Any
 from curve_py import clock
 from curve_py.access.host_keys import host_key_name, host_key_subject
 from curve_py.access.key import Role
+from curve_py.access.token_names import BY_KEYRING, by_key, token_name
 from curve_py.durations import format_duration
-from curve_py.errors import ExistsError, ForbiddenError, InvalidError, UnavailableError
+from curve_py.errors import ExistsError, InvalidError, UnavailableError
 from curve_py.proto import join_pb2 as pb
 from curve_py.proto.keys_pb2 import CreateKeyRequest
 from curve_py.service.callers import caller
@@ -23,8 +24,10 @@ from metaserver.domain.event_texts import Text
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.features.access.commands import NAME_CHARACTERS_MAX
+from metaserver.features.access.join_tokens import JoinTokens
 from metaserver.features.access.rpc import KeyCalls
 from metaserver.features.chunkservers.records import ChunkserverLife
+from metaserver.service.acting_key import acting_key
 from metaserver.service.audit import record_change
 
 _RENAME = "Give this one another with --name."
@@ -33,34 +36,37 @@ _RENAME = "Give this one another with --name."
 @dataclass
 class JoinCalls(Calls):
     _keys: KeyCalls
+    _tokens: JoinTokens
 
     @rpc(CLUSTER_ADMINS)
     async def IssueJoinToken(self, request: pb.IssueJoinTokenRequest, _: Any) -> pb.IssuedJoinToken:
         from curve_py.service import joining  # its libraries would slow every start
 
-        if not ((asker := caller.get()) and asker.tls):
-            raise ForbiddenError("A join token is sent only over TLS.", "Use an admin's key.")
         joining.check_validity(request.valid_seconds)
         await self._replicator.read_barrier()
         expiry = int(clock.now()) + request.valid_seconds
+        key, secret = acting_key.get(), self._credential.secret()
+        maker = by_key(key.name, key.created_at_ms) if key else BY_KEYRING
         token = joining.JoinToken.issue(
-            self._credential.keyring().secret, (), expiry, request.node_only, request.services
+            secret, (), expiry, request.node_only, request.services, maker=maker
         )
+        await self._tokens.store(token.token_id, secret)
         admitted = (
             ", ".join(["nodes", *sorted(set(request.services))])
             if token.is_node_only
             else "any host"
         )
         detail = f"for {admitted}, valid for {format_duration(request.valid_seconds)}"
-        await record_change(self._replicator, Text("join.token", token.token_id, detail))
-        return pb.IssuedJoinToken(token_id=token.token_id, key=token.key)
+        await record_change(self._replicator, Text("join.token", token.name, detail))
+        has_tls = (asker := caller.get()) and asker.tls
+        return pb.IssuedJoinToken(token_id=token.token_id, key=token.key if has_tls else b"")
 
     @rpc(SERVERS)
-    async def AdmitNode(self, request: pb.AdmitNodeRequest, context: Any) -> pb.AdmittedNode:
+    async def AdmitNode(self, request: pb.AdmitNodeRequest, _: Any) -> pb.AdmittedNode:
+        await self._tokens.admit(request.token_id)
         if request.gets_secret and self._replicator.awaits_restore:
             return pb.AdmittedNode()  # the restore needs this host's stores
         if request.gets_secret:
-            await self._replicator.read_barrier()
             await record_change(self._replicator, Text("join.admit", "", "with the secret"))
             return pb.AdmittedNode()
         wanted = {**request.service_keys, Role.NODE.value: request.public_key}
@@ -96,7 +102,7 @@ class JoinCalls(Calls):
             )
             digest = hashlib.sha256(request.header.request_id + role.encode()).digest()
             creation.header.request_id = digest[:16]  # each command needs its own
-            await self._keys.CreateKey(creation, context)
+            await self._keys.create(creation, token_name(request.token_id))
         return admitted
 
 

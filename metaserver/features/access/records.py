@@ -1,13 +1,15 @@
-"""The records of keys."""
+"""The records of keys and of join tokens."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
 from curve_py.access.key import Role
+from metaserver.domain.log_version import LOG_0_6, since
 from metaserver.features.transfers.records import Owner
 
 
+@since(LOG_0_6, "made_by")
 @dataclass(frozen=True, slots=True)
 class KeyRecord:
     name: str
@@ -17,6 +19,7 @@ class KeyRecord:
     pool: str = ""  # empty: all pools
     subject: str = ""  # the node id or the gateway name that the key acts as
     revoked_at_ms: int = 0
+    made_by: str = ""  # the name of a key or of a join token; empty: the secret, or unknown
 
     @property
     def is_unlimited(self) -> bool:
@@ -31,3 +34,16 @@ class KeyRecord:
 class KeyRevoked:
     key: KeyRecord
     fenced_volume_ids: tuple[int, ...]
+
+
+@since(LOG_0_6)
+@dataclass(frozen=True, slots=True)
+class JoinTokenRecord:
+    """It holds no secret, and stays until the token expires."""
+
+    name: str
+    maker: str  # as the token's id names it (curve_py/access/token_names.py)
+    digest: bytes  # of the secret with which the token ends
+    created_at_ms: int
+    expires_at_ms: int
+    revoked_at_ms: int = 0

@@ -7,13 +7,15 @@ keys. All metaservers then read version 9 of the log.
 from __future__ import annotations
 
 import heapq
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from itertools import chain
 from typing import Any
 
 from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.access.keyring import Adoption
-from curve_py.errors import ConflictError, CurveTimeoutError, InvalidError
+from curve_py.access.token_names import is_token_name
+from curve_py.errors import ConflictError, InvalidError
 from curve_py.proto import keys_pb2 as pb
 from curve_py.proto import meta_pb2
 from curve_py.proto.common_pb2 import Empty
@@ -24,20 +26,31 @@ from metaserver.api.conditions import without_pool
 from metaserver.api.convert import request_id_of, seconds_left
 from metaserver.api.rpc import ALL, CLUSTER_ADMINS, SERVERS, VIEWERS, Calls, rpc, to
 from metaserver.domain.event_texts import Text
+from metaserver.domain.log_version import LOG_0_6
 from metaserver.features.access.commands import CreateKey, RevokeKey, need_key
+from metaserver.features.access.join_tokens import JoinTokens
 from metaserver.features.access.records import KeyRecord
+from metaserver.features.access.revoking import Revoking
 from metaserver.features.backups.commands.owners import orphans
 from metaserver.features.backups.rpc import orders_message
 from metaserver.features.events.records import Event
-from metaserver.service.acting_key import acting_owner
+from metaserver.service.acting_key import acting_key, acting_owner
 from metaserver.service.event_origin import event_of
 
 _PAGE_MAX = 1000
 
 
+@dataclass
 class KeyCalls(Calls):
+    _revoking: Revoking
+    _tokens: JoinTokens
+
     @rpc(CLUSTER_ADMINS)
     async def CreateKey(self, request: pb.CreateKeyRequest, _: Any) -> pb.KeyInfo:
+        maker = acting_key.get()
+        return await self.create(request, maker.name if maker else "")
+
+    async def create(self, request: pb.CreateKeyRequest, made_by: str) -> pb.KeyInfo:
         request_id = request_id_of(request.header)
         if request.role not in list(Role):
             remedy = f"Use one of: {', '.join(Role)}."
@@ -53,38 +66,41 @@ class KeyCalls(Calls):
         key = KeyRecord(
             request.name, role, public_keys, clock.now_ms(), request.pool, request.subject
         )
+        if self._state.log_version >= LOG_0_6:
+            key = replace(key, made_by=made_by)
         await self._meta.change(CreateKey(request_id, key, request.enrol))
         return _message(need_key(self._state, request.name))
 
     @rpc(to(*VIEWERS, when=without_pool))
     async def ListKeys(self, request: pb.ListKeysRequest, _: Any) -> pb.KeyList:
         keys, after = (await self._replicator.read_barrier()).keys, request.after_name
-        names = heapq.nsmallest(_PAGE_MAX + 1, (name for name in keys if name > after))
-        page = [_message(keys[name]) for name in names[:_PAGE_MAX]]
+        tokens = {each.name: each for each in self._tokens.listed()}
+        names = heapq.nsmallest(_PAGE_MAX + 1, (n for n in chain(keys, tokens) if n > after))
+        page = [tokens.get(name) or _message(keys[name]) for name in names[:_PAGE_MAX]]
         return pb.KeyList(keys=page, more=len(names) > _PAGE_MAX)
 
     @rpc(CLUSTER_ADMINS)
     async def RevokeKey(self, request: pb.RevokeKeyRequest, context: Any) -> pb.KeyInfo:
         request_id = request_id_of(request.header)
         self._replicator.require_leader()
+        if is_token_name(request.name):
+            if request.forget or request.adopt:
+                raise InvalidError(
+                    "A join token has no backups, and its record stays until it expires.",
+                    "Leave out --forget and --adopt.",
+                )
+            token = await self._tokens.revoke(request_id, request.name)
+            await self._revoking.await_copy()
+            return token
         if not self._uses_keys():
             need_key(self._state, request.name)
         heir = acting_owner(self._state) if request.adopt else None
         if heir and heir.key and heir.key == request.name:
             raise InvalidError("A key cannot adopt its own backups.", "Revoke it with another key.")
-        done = await self._meta.change(
-            RevokeKey(request_id, clock.now_ms(), request.name, request.forget, heir)
-        )
-        try:
-            for volume_id in done.fenced_volume_ids:
-                await self._meta.shut_out(volume_id, seconds_left(context))
-        except CurveTimeoutError:
-            raise CurveTimeoutError(
-                "The key is revoked, but not every copyset has fenced its attachments yet.",
-                "The metaservers keep trying. `curve health` shows which copysets are down.",
-            ) from None
-        state, answer = self._state, _message(done.key)
-        left = (pair for pair in orphans(state, [done.key]) if pair[1] == done.key.name)
+        command = RevokeKey(request_id, clock.now_ms(), request.name, request.forget, heir)
+        key = await self._revoking.revoke(command, seconds_left(context))
+        state, answer = self._state, _message(key)
+        left = (pair for pair in orphans(state, [key]) if pair[1] == key.name)
         answer.backups.CopyFrom(orders_message(state, left))
         return answer
 
@@ -134,4 +150,5 @@ def _message(key: KeyRecord) -> pb.KeyInfo:
         subject=key.subject,
         created_at_ms=key.created_at_ms,
         revoked_at_ms=key.revoked_at_ms,
+        made_by=key.made_by,
     )

@@ -17,7 +17,7 @@ from curve_py.proto.common_pb2 import Empty
 from metaserver.api.conditions import assigned
 from metaserver.api.convert import request_id_of, seconds_left
 from metaserver.api.rpc import CLUSTER_ADMINS, PROVISIONERS, VIEWERS, Calls, rpc, to
-from metaserver.domain.key_scope import forbid
+from metaserver.domain.key_scope import check_not_revoked, forbid
 from metaserver.domain.results import Done
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME
@@ -77,6 +77,7 @@ class GatewayCalls(Calls):
 
     async def publish(self, command: PublishVolume, host: pb.HostAccess, seconds: float) -> None:
         volume = await self._meta.get_volume("", command.volume_id)
+        check_not_revoked(self._state, command.node_id, volume.volume_id)
         await self._meta.change(
             PublishExport(
                 request_id=command.request_id,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Awaitable, Callable
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 
@@ -81,6 +82,7 @@ def automatic_headroom(state: MetaState, key: KeyRecord, request: Any) -> None:
 class PoolCalls(Calls):
     _pools: Pools
     _headroom: Headroom
+    _revoke_keys_if_missing: Callable[[str], Awaitable[None]]
 
     @rpc(CLUSTER_ADMINS)
     async def CreatePool(self, request: pb.CreatePoolRequest, _: Any) -> pb.Pool:
@@ -98,6 +100,7 @@ class PoolCalls(Calls):
         domain = failure_domain_of(request.failure_domain)
         locality = locality_of(request.locality)
         await self._prepare(unplaced.settings)
+        await self._revoke_keys_if_missing(unplaced.name)  # A deletion may have left some.
         pool = await self._pools.create(unplaced, request.copyset_count, domain, locality)
         return self._pool_message(pool.pool_id)
 
@@ -172,6 +175,7 @@ class PoolCalls(Calls):
             raise InvalidError("The request names no pool.", "See: curve pool list")
         command = DeletePool(request_id, clock.now_ms(), request.name)
         deleted = await self._meta.change(command)
+        await self._revoke_keys_if_missing(request.name)
         return pb.DeletePoolResponse(pool_id=deleted.pool_id)
 
     @rpc(ALL)

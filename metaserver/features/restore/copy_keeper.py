@@ -10,6 +10,7 @@ restore, or while the metaservers are known to be reverted. Thread: the asyncio 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from collections import Counter
 from collections.abc import Callable
@@ -26,7 +27,7 @@ from metaserver.domain.survey import CopyGateway, HeldCopy
 from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
 from metaserver.features.restore.copy_format import Stamp, began_at_ms, seal
 from metaserver.service.health import Health
-from metaserver.service.passes import Pace, repeat
+from metaserver.service.passes import Pace, repeat, wait_for
 from metaserver.service.replicator import Replicator
 
 _log = logging.getLogger(__name__)
@@ -37,6 +38,7 @@ PASS_SECONDS = 2.0
 _PASS_SECONDS_MAX = 20.0
 _RECORDS_PER_SECOND = 50_000  # a larger state is compared less often
 _CHECK_SECONDS = 60.0  # between two questions to the holders of an unchanged copy
+_CATCH_UP_SECONDS = 3.0
 _SHUN_SECONDS = 20.0  # for which a store is passed over after a failure
 _TROUBLE_SECONDS = 45.0
 _DELTA_BYTES_MIN = 1 << 20  # that a store takes before the whole state is written again
@@ -72,6 +74,8 @@ class CopyKeeper:
     ) -> None:
         self._replicator, self._health, self._gateway = replicator, health, gateway
         self._secret = secret
+        self._wanted = asyncio.Event()
+        self._next_pass_ended = asyncio.Event()
         self._forget()
 
     def _forget(self) -> None:
@@ -88,19 +92,26 @@ class CopyKeeper:
         """Why the copy is not being kept; empty if it is."""
         return self._cause if clock.monotonic() > self._good_at + _TROUBLE_SECONDS else ""
 
+    async def catch_up(self) -> None:
+        """Waits until the stores have the present state, unless some are slow to take it."""
+        self._wanted.set()
+        await wait_for(self._next_pass_ended, _CATCH_UP_SECONDS)
+
     async def run(self) -> None:
         async def one_pass() -> Pace:
+            ended, self._next_pass_ended = self._next_pass_ended, asyncio.Event()
             try:
                 await self.keep()
             except (MemoryError, ValueError):  # a restart of the duty would hide it from health
                 _log.exception("the copy of the metadata is not written")
                 self._cause = "The leader's log has the cause."
+            ended.set()
             seconds = len(self._replicator.state.volumes) / _RECORDS_PER_SECOND
-            return Pace(min(max(PASS_SECONDS, seconds), _PASS_SECONDS_MAX))
+            return Pace(0.0, min(max(PASS_SECONDS, seconds), _PASS_SECONDS_MAX))
 
         self._forget()
         try:
-            await repeat(one_pass)
+            await repeat(one_pass, contextlib.nullcontext(self._wanted))
         finally:
             self._forget()
 

@@ -160,7 +160,8 @@ class MetadataRestore:
         """The state to start from, the report's lines about it, and the matching survey."""
         if order.backup:
             state = await asyncio.to_thread(parse_backup, order.backup)
-            return state, [], await self._settled_survey(state)
+            survey = await self._settled_survey(state)
+            return state, await self._copies.revise_keys(state, survey, numbers.at_ms), survey
         state, origin, asked = await self._copies.newest(numbers.at_ms, may_be_empty=may_be_empty)
         forget_guesses(state, [*order.stated.stripes, *order.stated.placements])
         survey = await self._settled_survey(state)

@@ -1,8 +1,9 @@
 """What a restore starts from: a backup, the newest copy on the stores, or else an empty state.
 
 Invariants: a copy is used only if no chunkserver that has reported holds a newer readable one. If a
-newer one is unreadable, it may have revoked any key, so the restored cluster has none. Thread: the
-asyncio loop, with the parsing in worker threads.
+newer one is unreadable, it may have revoked any key, so the restored cluster has none. A backup
+gets its keys from the newest copy for the same reason.
+Thread: the asyncio loop, with the parsing in worker threads.
 """
 
 from __future__ import annotations
@@ -16,13 +17,15 @@ import zstandard
 from curve_py.access.keyring import Keyring
 from curve_py.errors import InvalidError
 from metaserver.domain.codec import CodecError
+from metaserver.domain.ports import UnreachableError
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.state_file import restore
-from metaserver.domain.survey import CopyGateway
+from metaserver.domain.survey import CopyGateway, Survey
 from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.features.members.records import Cluster
 from metaserver.features.restore.copy_format import Stamp, snapshot_of
+from metaserver.features.restore.reconciling.keys import take_later_keys, void_keys
 from metaserver.features.restore.records import Difference
 from metaserver.features.restore.surveyor import Surveyor
 
@@ -93,8 +96,8 @@ class StoreCopies:
                 unreadable.append(Difference("copy_unreadable", store.data_address, text))
                 continue
             lines = [_copy_used(store, stamp), *unreadable]
-            if listed != newest and state.keys:
-                state.keys.clear()
+            if listed != newest and (state.keys or state.join_tokens):
+                void_keys(state, at_ms)
                 lines.append(_keys_lost("A newer copy is unreadable, and may have revoked keys."))
             return state, lines, asked
         if not may_be_empty:
@@ -102,6 +105,25 @@ class StoreCopies:
         state = MetaState()
         state.cluster = Cluster(cluster_id, self._cluster_name, at_ms)
         return state, [_NO_COPY, _keys_lost("No copy has the keys."), *unreadable], asked
+
+    async def revise_keys(self, backup: MetaState, survey: Survey, at_ms: int) -> list[Difference]:
+        """Applies the revocations that a backup lacks. Raises RefusedError or UnreachableError."""
+        if not (survey.stores and (backup.keys or backup.join_tokens)):
+            return []
+        stores = [seen.chunkserver for seen in survey.stores.values()]
+        held = await self._surveyor.stamps(stores, self._gateway)
+        if len(held) < len(stores):
+            raise UnreachableError("Not every chunkserver has shown its copy of the metadata.")
+        newest = max(stamp for _, stamp in held)
+        for store in (store for store, stamp in held if newest and stamp == newest):
+            try:
+                copy, _ = await self._read(store, newest)
+            except _UNREADABLE:
+                continue
+            await asyncio.to_thread(take_later_keys, backup, copy, at_ms)
+            return []
+        void_keys(backup, at_ms)
+        return [_keys_lost("No readable copy on the stores shows which keys were revoked later.")]
 
     async def _read(self, store: Chunkserver, listed: bytes) -> tuple[MetaState, Stamp]:
         copy = await self._gateway.read_copy(store, with_content=True)

@@ -14,6 +14,7 @@ from curve_py.proto.common_pb2 import Empty
 from metaserver.api.conditions import as_own_node, assigned
 from metaserver.api.convert import check_reference, request_id_of, seconds_left
 from metaserver.api.rpc import PROVISIONERS, VIEWERS, Calls, rpc, to
+from metaserver.domain.key_scope import check_not_revoked
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NEW_VOLUME, VOLUME, VOLUME_ID
 from metaserver.features.members.records import Member
@@ -152,6 +153,7 @@ class ShareCalls(Calls):
     @rpc(PROVISIONERS, VOLUME_ID)
     async def PublishShare(self, request: pb.PublishShareRequest, _: Any) -> Empty:
         await self._need_share(request.volume_id)
+        check_not_revoked(self._state, request.node_id, request.volume_id)
         await self._meta.change(
             PublishShare(
                 request_id=request_id_of(request.header),

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import shutil
 import tarfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
 import pytest
@@ -13,8 +15,12 @@ from harness.wait import eventually
 
 from curve_py.access import certificates
 from curve_py.access.anchors import first_expiry
+from curve_py.access.credential import Credential
 from curve_py.client import Cluster
+from curve_py.errors import CurveError, UnauthenticatedError
+from curve_py.host.shutting_out import hosts_left_behind, replace_secret
 from curve_py.linux.programs import run_program
+from curve_py.proto.host_pb2 import ListHostsRequest, TakeHostOrderRequest
 
 
 @pytest.fixture
@@ -162,3 +168,56 @@ def test_a_partition_grows_and_comes_back_only_with_its_wal(second, other, new_d
     other.stop()
     other.set_up(*join)
     assert second.wait_for_stores(1)[0]["store_id"] != store["store_id"]
+
+
+@pytest.mark.parametrize("how", ["leave", "remove", "remove from an open cluster"])
+def test_a_host_with_servers_is_shut_out_when_it_goes(second, other, tmp_path, how):
+    is_open = "open" in how
+    (disk := tmp_path / "disk").mkdir()
+    second.set_up("init", *["--open"] * is_open)
+    second.wait_for_stores(0)
+    token = second.curve("join-token")["token"]
+    other.set_up("join", token, "--no-metaserver", "--disk", disk, "--size", "64MiB")
+    second.wait_for_stores(1)
+    address, old = [f"{second.address}:7101"], other.held()
+    if not is_open:
+        second.curve("key", "create", "ada", "--role", "admin", "--output", key := tmp_path / "ada")
+
+    emptied = Machine(tmp_path / "emptied")  # as an interrupted `curve leave` leaves the host
+    shutil.copytree(other.layout.root, emptied.layout.root, ignore=shutil.ignore_patterns("chunk*"))
+
+    said = other.curve("leave") if how == "leave" else second.curve("host", "remove", "other")
+
+    if is_open:
+        assert "still knows" in said["advice"][0]
+        assert second.held() == old
+        return
+    assert "has a new secret" in said["advice"][0]
+    with Cluster(address, Credential.load(key)) as cluster:
+        cluster.security().wait()
+        assert [each.name for each in cluster.keys().list()] == ["ada"]
+    with Cluster(address, Credential(old)) as cluster, pytest.raises(UnauthenticatedError):
+        cluster.keys().list()
+    assert "before a rotation" in Machine(tmp_path / "again").refusal("join", token)
+    if how == "remove":
+        assert other.refusal("leave")  # it still has its store
+        assert "no longer accepts" in emptied.curve("leave")["advice"][0]
+
+
+def test_the_secret_stays_while_a_host_without_servers_depends_on_it(second):
+    def agent():
+        asking = TakeHostOrderRequest(node_id="emptied", address="127.0.0.9")
+        asking.finished_id = cluster.client.call("TakeHostOrder", asking, 60).id
+        with contextlib.suppress(CurveError):  # It has reported, and no further order comes.
+            cluster.client.call("TakeHostOrder", asking, 2)
+
+    second.set_up("init")
+    second.wait_for_stores(0)
+    with connect(second) as cluster, ThreadPoolExecutor() as threads:
+        threads.submit(agent)
+        eventually(lambda: cluster.client.call("ListHosts", ListHostsRequest()).addresses)
+        assert hosts_left_behind(cluster, ["emptied"]) == []
+        assert hosts_left_behind(cluster, []) == ["emptied"]
+        [advice] = replace_secret(cluster, ["emptied"], print, is_own=False)
+        assert "would not reach emptied" in advice
+        assert cluster.security().status().generation == 1

@@ -193,6 +193,9 @@ def test_bad_tokens_are_refused(refused, first, second):
     )
     refused("another cluster", token=JoinToken.issue(bytes(32), addresses, later).text)
     refused("No metaserver", token=JoinToken.issue(secret, addresses[:1], later).text)
+    for maker in ("by-keyring", "by-restore", "unknown"):
+        unstored = JoinToken.issue(secret, addresses, later, maker=maker)
+        refused("before an upgrade or a restore", token=unstored.text)
     refused("not a whole", token=first.token[:-1])
     refused("not a whole", token="ü")
     refused("needs a token", token=None)
@@ -266,7 +269,7 @@ def test_a_card_gets_a_gateway_with_its_own_key_and_no_secret(first, second, ref
     assert key_of(second, "gateway") == key
     with pytest.raises(CurveError, match="join-token --worker"):
         join(second, None, services=["worker"])
-    join(second, first.token, services=["worker"])
+    join(second, full := first.curve("join-token")["token"], services=["worker"])
     roles = {k.name: k.role for k in admin.keys().list() if k.name.endswith(":card")}
     assert roles == {f"{role}:card": role for role in ("node", "gateway", "worker")}
     files = [path for path in second.layout.root.rglob("*") if path.is_file()]
@@ -278,8 +281,36 @@ def test_a_card_gets_a_gateway_with_its_own_key_and_no_secret(first, second, ref
     admin.keys().revoke(key.name, forget=True)
     join(second, token, **gateway)
     assert key_of(second, "gateway").private_key != key.private_key
-    assert set(remove_host(admin, "card", Consent(), print).keys) == roles.keys()
+    used = {JoinToken.parse(each).name for each in (token, full)}
+    generation = admin.security().status().generation
+    assert set(remove_host(admin, "card", Consent(), print).keys) == roles.keys() | used
     assert not admin.gateways().list().gateways
+    assert admin.security().status().generation == generation  # it never had the secret
+    with pytest.raises(UnauthenticatedError, match="token was revoked"):
+        join(second, token, **gateway)
+
+
+def test_a_token_is_listed_and_ends_by_itself_or_with_its_maker(first, refused, admin, tmp_path):
+    def as_bob(*words):
+        return first.curve(*words, "--metaservers", f"{first.address}:7101", "--secret", file)
+
+    admin.keys().create("bob", "admin", file := tmp_path / "bob")
+    own, bobs = first.curve("join-token"), as_bob("join-token")
+    as_bob("key", "create", "eve", "--role", "viewer", "--output", tmp_path / "eve")
+    makers = {key.name: key.made_by for key in admin.keys().list()}
+    assert [makers[n] for n in (own["token_name"], bobs["token_name"], "eve")] == ["", "bob", "bob"]
+
+    admin.keys().revoke("bob", forget=True)
+    admin.keys().create("bob", "admin", tmp_path / "another bob")
+    refused("key that made the join token was revoked", token=bobs["token"])
+    assert bobs["token_name"] not in [key.name for key in admin.keys().list()]
+    join(Machine(tmp_path / "admitted"), own["token"], "admitted")
+
+    assert "stays until it expires" in first.refusal("key", "revoke", own["token_name"], "--forget")
+    assert first.curve("key", "revoke", own["token_name"])["key"]["revoked_at_ms"]
+    refused("token was revoked", token=own["token"])
+    (folder := tmp_path / "store").mkdir()
+    refused("token was revoked", folder, token=own["token"], size_bytes=64 << 20)
 
 
 def test_a_worker_with_the_secret_gets_a_key_and_keeps_its_settings(first, admin):

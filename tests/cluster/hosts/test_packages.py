@@ -74,7 +74,7 @@ def install(host, deb):
 
 def form_cluster(hosts, curve):
     one, *others = hosts
-    [token] = re.findall(r"curve join (\S+)", one.run(f"{curve} init --disk {one.disks[0]}"))
+    [token] = re.findall(r"curve1-\S+", one.run(f"{curve} init --disk {one.disks[0]}"))
     for host in others:
         host.run(f"{curve} join {token} --disk {host.disks[0]}")
     one.run(f"{curve} volume create data 64MiB")

@@ -113,7 +113,7 @@ def move_one_host(one, two):
     assert stores(one)["host2"]["data_address"].startswith("10.0.0.12:")
 
 
-def leave_and_die(one, three, four, join):
+def leave_and_die(one, three, four):
     interrupted(three, "leave")
     assert (
         three.run("ls -d /etc/curve /var/lib/curve* /etc/systemd/system/curve*; pgrep curve-; :")
@@ -121,7 +121,8 @@ def leave_and_die(one, three, four, join):
     )
     assert not run_program("wipefs", three.disks[1]).stdout
     assert set(metaservers(one)) == {"10.0.0.1", "10.0.0.12"}
-    three.curve(f"{join} --disk {three.disks[1]}")
+    token = one.curve("join-token")["token"]
+    three.curve(f"join {token} --disk-class ssd --disk {three.disks[1]}")
     healthy(one)
 
     three.close()
@@ -166,7 +167,7 @@ def test_a_cluster_changes_its_shape_under_verified_io(hosts):
     replace_disks(one, two, three)
     reinstall_hosts(one, two, three, four, join)
     move_one_host(one, two)
-    leave_and_die(one, three, four, join)
+    leave_and_die(one, three, four)
     digest, errors = client.communicate()
     assert client.returncode == 0, errors
 
@@ -210,7 +211,7 @@ def set_up_gateways(one, two, card):
     over_nvme(card, printed, VERIFY)
 
     issue, join, *export = steps("nvme.md", "Curve runs on the card")
-    interrupted(card, join.removeprefix("curve ").replace("TOKEN", one.run(issue).strip()))
+    interrupted(card, join.removeprefix("curve ").replace(" - ", f" {one.run(issue).strip()} "))
     printed = one.run(" && ".join(export))
     over_nvme(card, printed, WRITE)
     one.run("curve security rotate-secret")
@@ -231,7 +232,7 @@ def set_up_shares_and_workers(one, two, node):
     assert "No other share server" in two.run("curve leave --share-server", code=1)
 
     issue, join = steps("several-hosts.md", "Gateways, share servers and workers")
-    node.run(join.replace("TOKEN", one.run(issue).strip()))
+    node.run(f"echo {one.run(issue).strip()} | {join}")
     two.run("curve leave --share-server")
     eventually(
         lambda: one.curve("share show data")["share"],
@@ -273,7 +274,7 @@ def test_the_guides_set_up_gateways_share_servers_and_workers(hosts, request):
     set_up_gateways(one, two, card)
     set_up_shares_and_workers(one, two, node)
 
-    assert [key["name"] for key in one.curve("key list")["keys"]] == [
+    assert [key["name"] for key in one.curve("key list")["keys"] if not key["expires_at_ms"]] == [
         *("ci", "gateway:card1", "gateway:host2", "node:card1", "node:host3"),
         *("share-server:host3", "worker:host2"),
     ]
@@ -284,4 +285,4 @@ def test_the_guides_set_up_gateways_share_servers_and_workers(hosts, request):
     eventually(lambda: "10.0.0.13" in one.run("curve share list"), pause_seconds=1)
     node.run("curve leave --share-server --accept-risk && curve leave")
     assert node.run("ls -d /etc/curve /var/lib/curve*; pgrep curve-; :") == ""
-    assert one.curve("host remove host3")["keys"] == ["node:host3", "share-server:host3"]
+    assert one.curve("host remove host3")["keys"][:2] == ["node:host3", "share-server:host3"]

@@ -37,7 +37,7 @@ def test_from_bare_hosts_to_a_cluster_that_survives_its_first_host(hosts):
     init = f"umask 077; curve init --disk-class ssd --disk {one.disks[0]}"
     interrupt(one, init, "/var/lib/curve/meta/wal")
     interrupt(one, init, "/etc/curve/chunkserver-1.toml")
-    [token] = re.findall(r"curve join (\S+)", one.run(init))
+    [token] = re.findall(r"curve1-\S+", one.run(init))
     assert one.run("cat /etc/curve/chunkserver-*.toml").count("/dev/disk/by-partuuid/") == 2
 
     four.run(f"echo {token} >/tmp/token")

@@ -30,7 +30,7 @@ def shown(host, service, name="MainPID"):
 
 def test_only_the_services_with_a_replaced_library_restart_and_io_goes_on(hosts):
     one, two, three = hosts[:3]
-    [token] = re.findall(r"curve join (\S+)", one.run(f"curve init --disk {one.disks[0]}"))
+    [token] = re.findall(r"curve1-\S+", one.run(f"curve init --disk {one.disks[0]}"))
     for host in (two, three):
         host.run(f"curve join {token} --disk {host.disks[0]}")
     one.run("curve volume create data 64MiB")

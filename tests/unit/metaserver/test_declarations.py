@@ -27,7 +27,7 @@ UNCHECKED = {
     # The name of something else, or a filter within the key's pool (ListTrash).
     "name": "InitCluster CreatePool GrowPool UpdatePool DeletePool EnableFeature CreateKey "
     "Repository PutRepository DeleteRepository UseRepository UnwrapDataKey ListTrash "
-    "RevokeKey RegisterGateway RemoveGateway GatewayHeartbeat CreateShareDirectory",
+    "RevokeKey RevokeJoinToken RegisterGateway RemoveGateway GatewayHeartbeat CreateShareDirectory",
     "base_id": "CloneVolume",  # the leader chooses it
     # A count, three filters, and the leader's own choice.
     "volume_ids": "CreatePool GetActivity GetVolumeConditions ListVolumes CoverVolumes",

@@ -27,6 +27,7 @@ async def test_only_a_full_token_gives_the_key_of_a_gateway_that_has_exports(met
     await meter.rpc("GatewayHeartbeat", listening=True, number=1, **gateway)
     await meter.rpc("CreateExport", name="e", any_host=True)
     claim = {"node_id": "g", "public_key": b"n" * 32, "service_keys": {"gateway": b"g" * 32}}
+    claim["token_id"] = (await meter.rpc("IssueJoinToken", valid_seconds=600)).token_id
     with pytest.raises(ExistsError, match="serves volumes"):
         await meter.cluster.call("AdmitNode", AdmitNodeRequest(node_only=True, **claim))
     assert not (await meter.rpc("ListNames", kind="key")).names

@@ -76,7 +76,6 @@ MAY_READ = {
 REFUSED = {
     "ChooseHistory",
     "HoldName",
-    "IssueJoinToken",
     "LogIn",
     "OrderHost",
     "RenewBackupClaim",
@@ -280,8 +279,9 @@ async def servers(rpc, rest, url):
     ):
         await rpc(call)
     await rpc("EnableFeature", name="pruning")
-    await rpc("IssueJoinToken", valid_seconds=600)
-    await rpc("AdmitNode", node_id="new", check_only=True, public_key=bytes(range(32)))
+    token_id = (await rpc("IssueJoinToken", valid_seconds=600)).token_id
+    claim = {"node_id": "new", "public_key": bytes(range(32)), "token_id": token_id}
+    await rpc("AdmitNode", check_only=True, **claim)
     for call in ("TakeHostOrder", "OrderHost", "TakeSyncOrders"):
         await rpc(call, node_id="n")
     await rpc("AssessLoss", store_ids=[bytes([n]) * 16 for n in (1, 2, 3)])

@@ -12,6 +12,7 @@ from harness.models.annex import SECTOR, MemoryAnnex
 
 from chunkserver.metadata_copy import MetadataCopy
 from curve_py import clock
+from curve_py.access.key import Role
 from curve_py.access.keyring import Keyring
 from curve_py.errors import ConflictError, CurveError, NotLeaderError, UnavailableError
 from curve_py.proto.common_pb2 import StoreReport
@@ -21,8 +22,10 @@ from metaserver.domain.ports import UnreachableError
 from metaserver.domain.results import RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.state_deltas import delta, replay
-from metaserver.domain.state_file import Capture
+from metaserver.domain.state_file import Capture, restore
 from metaserver.domain.survey import HeldCopy
+from metaserver.features.access.commands import CreateKey, RevokeKey
+from metaserver.features.access.records import KeyRecord
 from metaserver.features.chunkservers.records import StoreMark
 from metaserver.features.restore.copy_keeper import CopyKeeper
 from metaserver.features.restore.records import Restoration
@@ -225,6 +228,29 @@ async def test_a_new_secret_encrypts_the_copy_again_and_a_retired_one_opens_it()
     assert kinds == ["no_copy", "keys_lost", *["copy_unreadable"] * 3]
     await world.keeper.keep()
     assert (await world.restored())[0].find_volume("kept", 0)
+
+
+@pytest.mark.parametrize("copy", ["older", "newer", "unreadable", "missing"])
+async def test_a_backup_keeps_a_key_only_if_the_copy_shows_no_later_revocation(copy):
+    world = World(3)
+    if copy == "older":
+        await world.change()
+    for name in ("kept", "late", "early"):
+        run(world.state, CreateKey(b"", KeyRecord(name, Role.VIEWER, (bytes(32),), 1)))
+    run(world.state, RevokeKey(b"", 2, "early"))
+    backup = restore([snapshot(world.state)])
+    if copy in ("newer", "unreadable"):
+        run(world.state, RevokeKey(b"", 3, "late"))
+        await world.change()
+    if copy == "unreadable":
+        world.keyring = Keyring((b"n" * 32,))
+    stores = {i: SimpleNamespace(chunkserver=each) for i, each in backup.chunkservers.items()}
+    copies = StoreCopies(Surveyor(world), world, lambda: world.keyring, b"", "test")
+    lines = await copies.revise_keys(backup, SimpleNamespace(stores=stores), 5)
+    valid = {"older": ["kept", "late"], "newer": ["kept"]}.get(copy, [])
+    assert [key.name for key in backup.keys.values() if key.public_keys] == valid
+    assert [each.kind for each in lines] == ([] if valid else ["keys_lost"])
+    assert backup.keys["early"].revoked_at_ms == 2
 
 
 async def test_a_corrupt_copy_is_written_again(later):
