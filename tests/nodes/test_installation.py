@@ -269,7 +269,7 @@ def test_metaservers_spread_over_zones_but_do_not_depend_on_them(bed):
     bed.api.delete("pods", lost)
     bed.wait(lambda: set(zones_in_use() or ()) == {"a", "b"}, "it starts in another zone")
 
-    for value, user in (("auto", 7100), (True, 0), ("auto", 0)):
+    for value, user in ((False, 7100), ("auto", 0)):
         said = bed.upgrade({"chunkserver": {"besideClients": value}}, "--no-hooks")
         assert (chunkservers_user(), "can deadlock" in said) == (user, bool(user))
 

@@ -110,8 +110,8 @@ chunkserver:
   # The value cannot be taken back once such chunkservers exist.
   autoNodeSelector: {}
   # Run as root with only IPC_LOCK and SYS_RESOURCE, so that a chunkserver never waits for memory that
-  # clients on its node must free. With `auto`, this is on unless the chunkservers already run without it.
-  besideClients: auto
+  # clients on its node must free.
+  besideClients: true
   # Size of each chunkserver's claim. It can grow if the class allows that, and does not limit a host directory.
   storage: 100Gi
   # A class of local volumes, or on managed nodes of network disks. Empty: use `hostDirectory`.
@@ -369,7 +369,7 @@ gateways:
   # Gateways, each on a node of its own. A failover needs two.
   replicas: 2
   # The same as `chunkserver.besideClients`, for the gateways.
-  besideClients: auto
+  besideClients: true
   # The networks from which nodes reach Pods, such as `[10.0.0.0/24]`. A NetworkPolicy closes the
   # NVMe port to all others. Required, except with Cilium or `networkPolicy.clientNetworks`.
   allowedNetworks: []

@@ -109,7 +109,7 @@ containers:
       allowPrivilegeEscalation: false
       seccompProfile: {{- include "curve.seccomp" $ | nindent 8 }}
       runAsGroup: 7100
-      {{- if include "curve.besideClients" (dict "root" $ "component" "chunkserver" "value" $.Values.chunkserver.besideClients) }}
+      {{- if ne "false" (toString $.Values.chunkserver.besideClients) }}
       runAsUser: 0
       capabilities: { drop: [ALL], add: [IPC_LOCK, SYS_RESOURCE] }
       {{- else }}

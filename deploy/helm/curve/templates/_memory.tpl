@@ -64,20 +64,3 @@ constants; tests/deploy/test_chart.py holds the two equal.
 {{- end -}}
 {{- include "curve.serverResources" (dict "root" . "resources" $resources) -}}
 {{- end -}}
-
-{{/* "true" if a `component` runs with the privileges that prevent the deadlock. Unless its `value` decides, only
-     one that runs without them stays so: its container runtime may be unable to grant them. */}}
-{{- define "curve.besideClients" -}}
-{{- $isOn := true -}}
-{{- if kindIs "bool" .value -}}
-{{- $isOn = .value -}}
-{{- else -}}
-{{- range (lookup "apps/v1" "StatefulSet" .root.Release.Namespace "").items -}}
-{{- $labels := default dict .spec.selector.matchLabels -}}
-{{- if and (eq (get $labels "app.kubernetes.io/instance") $.root.Release.Name) (eq (get $labels "app.kubernetes.io/component") $.component) -}}
-{{- $isOn = not (dig "securityContext" "runAsUser" 0 .spec.template.spec) -}}
-{{- end -}}
-{{- end -}}
-{{- end -}}
-{{- if $isOn }}true{{ end -}}
-{{- end -}}

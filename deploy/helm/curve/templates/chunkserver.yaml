@@ -1,6 +1,6 @@
 {{- $name := include "curve.name" . -}}
 {{- include "curve.checkZones" . -}}
-{{- $besideClients := include "curve.besideClients" (dict "root" . "component" "chunkserver" "value" .Values.chunkserver.besideClients) -}}
+{{- $besideClients := ne "false" (toString .Values.chunkserver.besideClients) -}}
 {{- $filesVolume := eq .Values.chunkserver.volumeMode "Block" | ternary "log" "data" -}}
 {{- $sharesDisks := ne (include "curve.storesPerDisk" .) "1" -}}
 {{- if and $sharesDisks (include "curve.sharedNodes" .) -}}

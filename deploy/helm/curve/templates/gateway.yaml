@@ -2,7 +2,7 @@
 {{- $gateways := include "curve.gateways" . | fromYaml -}}
 {{- $selector := dict "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/component" "gateway" -}}
 {{- if $gateways.enabled }}
-{{- $besideClients := include "curve.besideClients" (dict "root" . "component" "gateway" "value" $gateways.besideClients) }}
+{{- $besideClients := ne "false" (toString $gateways.besideClients) }}
 {{- range $i := until (int $gateways.replicas) }}
 # A node's kernel reconnects to the address that it first used, so each gateway has a Service of its own.
 apiVersion: v1
