@@ -101,7 +101,8 @@ class Controller(SnapshotController):
             topology = await self._topology(wanted)
             backup, image = wanted.parameters.schedules.backup, wanted.parameters.image
             if backup and not await self._volume_named(name):
-                await remote.prepare(await remote.bound(self._client, backup), for_schedule=True)
+                bound = await remote.bound(self._client, backup)
+                await remote.prepare(self._client, bound, for_schedule=True)
             joining = await membership.prepare(self._client, wanted, request.secrets)
             if wanted.source:
                 wanted = await self._clone(name, request)

@@ -26,8 +26,8 @@ SNAPSHOT_MEANINGS = {
     "backupTo": "Also [backs up](#backups) the class's snapshots, to the name of a repository, "
     "`s3://BUCKET/PREFIX`, "
     "`s3://BUCKET/PREFIX?endpoint=URL&region=NAME` or `file:///DIRECTORY`. Default: no backups.",
-    "backupPublicKey": "Encrypts the backups for this public age key (`age1...`). Default: no "
-    "encryption.",
+    "backupPublicKey": "Encrypts the backups for this public age key (`age1...`). Default: the "
+    "named repository's.",
     "backupRate": "The bytes per second that one backup may use, such as `50MiB`. Default: no "
     "limit.",
 }

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 
 from curve_py.backup.damage import mark_affected
 from curve_py.backup.documents import SEGMENTS_MAX, Description, Encryption, Manifest
+from curve_py.backup.encryption import admit
 from curve_py.backup.keys import Key, new_key
 from curve_py.backup.layout import (
     BEGUN,
@@ -123,6 +124,7 @@ def directory_of(
 
 def begin(repository: Repository, order: Order, directory: str = "") -> tuple[Backup, Manifest]:
     """Returns a new backup, an interrupted one, or one of this snapshot that is complete."""
+    admit(repository, order.recipient, is_new=not order.schedule)
     volume, _, short_name = order.snapshot.name.partition("@")
     known = repository.stored(directory or volume)
     if earlier := _earlier_attempt(repository, order, known):
@@ -157,6 +159,8 @@ def save(repository: Repository, backup: Backup, manifest: Manifest, file: str =
             "Spread the data over several volumes.",
         )
     repository.check_present()  # a directory may have been unmounted
+    if manifest.encryption is None:  # the repository may have got a key meanwhile
+        admit(repository, "")
     manifest.written_at_ms = time.time_ns() // 1_000_000
     repository.objects.put(backup.key(file), manifest.encode(), replace=file != COMPLETE)
 

@@ -9,6 +9,7 @@ from curve_py.backup.documents import ID_PATTERN
 from curve_py.backup.links import Link, link_among
 
 MARKER = "curve-repository.json"
+UNKNOWN_KEY = "unknown"  # in the marker: all new data is encrypted, for any key
 BEGUN, PROGRESS, COMPLETE = "begun.json.zst", "progress.json.zst", "complete.json.zst"
 DELETING = "deleting"
 DAMAGED = "damaged"

@@ -14,7 +14,9 @@ from pathlib import Path
 import zstandard
 
 from curve_py.backup.claims import Claim, Item, Renew, read_claims
+from curve_py.backup.encryption import admit
 from curve_py.backup.keys import Key, decrypt, read_key
+from curve_py.backup.named import stored_key
 from curve_py.backup.repository import Repository
 from curve_py.backup.unreadable import UnreadableError
 from curve_py.errors import ConflictError, CorruptError, NotFoundError
@@ -78,6 +80,9 @@ def store(
             message = f"Repository '{named.name}' encrypts for another key."
             raise ConflictError(message, "Leave the key out.")
         recipient = named.recipient or recipient
+    if not (recipient or keep):  # the leader has done this for a schedule
+        recipient = stored_key(repository.reference, client.call)
+    admit(repository, recipient, is_new=not keep)
     cluster = client.call("GetClusterInfo", meta_pb2.GetClusterInfoRequest())
     data, piece = bytearray(), pb.MetadataPiece(more=True)
     while piece.more:

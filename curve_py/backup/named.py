@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable
 from typing import Any
 
 from curve_py.backup.location import is_name
-from curve_py.errors import UnsupportedError
+from curve_py.errors import NotFoundError, UnsupportedError
 from curve_py.proto import repository_pb2 as pb
 
 Call = Callable[[str, Any], Any]  # like MetaClient.call
@@ -51,6 +52,13 @@ class BoundName(str):
         """Returns the data key of a backup, or nothing if the cluster lacks the private key."""
         request = pb.UnwrapDataKeyRequest(name=self, wrapped_key=wrapped_key)
         return str(self.call("UnwrapDataKey", request).identity)
+
+
+def stored_key(url: str, call: Call) -> str:
+    """The public key that the cluster stores for a repository, if a name for it has one."""
+    with contextlib.suppress(NotFoundError, UnsupportedError):
+        return str(call("GetRepository", pb.RepositoryRequest(name=url, url=url)).recipient)
+    return ""
 
 
 def bind(url: str, call: Call | None, *, with_users: bool = False) -> str:

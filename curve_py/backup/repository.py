@@ -41,6 +41,7 @@ from curve_py.backup.layout import (
     NAMED,
     PROGRESS,
     READER,
+    UNKNOWN_KEY,
     Backup,
     pointers_prefix,
 )
@@ -105,6 +106,7 @@ class Repository:
         # Carries out each read and each listing of backups, and may repeat them.
         self.patience: Callable[[Callable[[], Any]], Any] = until_judged
         self.suspect_seconds = unreadable.SUSPECT_SECONDS
+        self.recipient: str | None = None  # in the marker when it was last read (encryption.py)
         try:
             try:
                 self.check_present()
@@ -117,8 +119,8 @@ class Repository:
         except NotFoundError:
             if not create or self.name:
                 raise
-            marker = {"format": "curve-backups", "version": documents.VERSION}
-            self.objects.put(MARKER, json.dumps(marker).encode())
+            self.write_marker("", replace=False)
+            self.check_present()
 
     @property
     def url(self) -> str:
@@ -132,7 +134,7 @@ class Repository:
     def check_present(self) -> None:
         """The marker tells a repository from a mistyped URL or a directory that is not mounted."""
         try:
-            version = self.read(MARKER, self._version_in, 0, _MARKER_BYTES_MAX)
+            version, self.recipient = self.read(MARKER, self._parse_marker, 0, _MARKER_BYTES_MAX)
         except NotFoundError:
             raise NotFoundError(
                 f"Host {socket.gethostname()} finds no backups at {self.url}: {MARKER} is missing.",
@@ -143,14 +145,22 @@ class Repository:
         if version != documents.VERSION:
             raise documents.newer_format(f"The repository {self.url}")
 
-    def _version_in(self, marker: bytes) -> object:
+    def write_marker(self, recipient: str | None, *, replace: bool = True) -> None:
+        marker = {"format": "curve-backups", "version": documents.VERSION, "recipient": recipient}
+        self.objects.put(MARKER, json.dumps(marker).encode(), replace=replace)
+        self.recipient = recipient
+
+    def _parse_marker(self, data: bytes) -> tuple[object, str | None]:
         try:
-            return json.loads(marker)["version"]
+            marker = json.loads(data)
+            version, recipient = marker["version"], marker.get("recipient")
         except (ValueError, LookupError, TypeError, RecursionError):
             raise CorruptError(
                 f"The object {MARKER} in {self.url} is corrupt.",
                 'Replace its content with {"format": "curve-backups", "version": 1}.',
             ) from None
+        is_valid = recipient is None or re.fullmatch("(age1[a-z0-9]{58})?", str(recipient))
+        return version, recipient if is_valid else UNKNOWN_KEY
 
     # --- Reading --------------------------------------------------------------------------------
 

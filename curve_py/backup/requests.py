@@ -7,8 +7,9 @@ the machine. Calls block and raise CurveError.
 
 from __future__ import annotations
 
+from curve_py.backup.encryption import admit
 from curve_py.backup.keys import Key
-from curve_py.backup.named import BoundName
+from curve_py.backup.named import BoundName, Call, stored_key
 from curve_py.backup.objects import check_abilities
 from curve_py.backup.reader import data_key_of
 from curve_py.backup.repository import Repository, check_complete
@@ -25,8 +26,12 @@ def backup_target(
     key: Key | None = None,
     bytes_per_second: int = 0,
     keep: int = 0,
+    *,
+    call: Call | None = None,
 ) -> pb.BackupTarget:
-    """Creates the repository if need be. `keep` is for a schedule."""
+    """Creates the repository if need be. `keep` is for a schedule. With `call` to the cluster, it
+    also settles the encryption, which a mirror does by itself.
+    """
     if not 0 <= keep <= BACKUPS_KEPT_MAX:
         raise InvalidError(f"A schedule keeps 1 to {BACKUPS_KEPT_MAX} backups, not {keep}.")
     target = pb.BackupTarget(
@@ -45,6 +50,9 @@ def backup_target(
             "These AWS credentials are temporary, so the schedule would fail when they expire.",
             "Use a lasting access key, or run this command and the workers under a machine's role.",
         )
+    if call:
+        stored = stored_key(repository.url, call)
+        admit(repository, target.recipient or stored, is_new=not stored)
     target.url = repository.url
     target.secrets.CopyFrom(repository.objects.secrets)
     return target

@@ -69,6 +69,8 @@ def enable_request(
     """
     request, store = _request(name, url, secrets, key, rate)
     _note_move(request, store, known, may_be_empty=replace)
+    if not exists or request.moves:
+        store.check_encryption(is_new=True)
     if not exists and store.site_ids():
         if not replace:
             raise ExistsError(

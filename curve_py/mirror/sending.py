@@ -64,6 +64,7 @@ class Sender:
     def send(self, *, full: bool) -> MirrorRound:
         """Raises NotFoundError or CorruptError if an object that it builds on is damaged."""
         work, store = self._work, self._store
+        store.check_encryption()
         document = RoundDocument(full=full or not work.rounds)
         if work.cursor:
             saved = store.get(self._saved, work.cursor.partition(" ")[2], RoundDocument)

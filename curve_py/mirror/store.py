@@ -19,8 +19,9 @@ from typing import TypeVar
 
 from curve_py.backup import documents
 from curve_py.backup.documents import Document, Manifest, Segment
+from curve_py.backup.encryption import admit
 from curve_py.backup.keys import Key
-from curve_py.backup.layout import Backup
+from curve_py.backup.layout import UNKNOWN_KEY, Backup
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Repository
 from curve_py.backup.unreadable import UnreadableError
@@ -64,6 +65,13 @@ class MirrorStore:
 
     def place(self, round_id: str) -> RoundPlace:
         return RoundPlace(self.name, round_id, "")
+
+    def check_encryption(self, *, is_new: bool = False) -> None:
+        """A repository with a key takes only encrypted mirrors. Both clusters hold a mirror's
+        private key, so that may be another one than the key of the backups.
+        """
+        if is_new or not self.key:
+            admit(self.repository, UNKNOWN_KEY if self.key else "", is_new=is_new)
 
     # --- Sites ----------------------------------------------------------------------------------
 

@@ -26,7 +26,7 @@ from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
 from curve_py.proto import transfer_pb2 as curve__py_dot_proto_dot_transfer__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1f\x63urve_py/proto/repository.proto\x12\x08\x63urve.v1\x1a\x1b\x63urve_py/proto/common.proto\x1a\x1d\x63urve_py/proto/transfer.proto\"\xfd\x01\n\x0fNamedRepository\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0b\n\x03url\x18\x02 \x01(\t\x12\x0c\n\x04pool\x18\x03 \x01(\t\x12\x11\n\trecipient\x18\x04 \x01(\t\x12\x17\n\x0fhas_credentials\x18\x05 \x01(\x08\x12\x17\n\x0fhas_private_key\x18\x06 \x01(\x08\x12\x12\n\nmanaged_by\x18\x07 \x01(\t\x12\x15\n\rchanged_at_ms\x18\x08 \x01(\x04\x12\r\n\x05users\x18\t \x03(\t\x12\x12\n\nuser_count\x18\n \x01(\x04\x12\x16\n\x0eneeded_backups\x18\x0b \x03(\t\x12\x16\n\x0eneeded_mirrors\x18\x0c \x03(\t\"^\n\x11RepositoryRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x12\n\nwith_users\x18\x03 \x01(\x08\"B\n\x17ListRepositoriesRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\"A\n\x0eRepositoryList\x12/\n\x0crepositories\x18\x01 \x03(\x0b\x32\x19.curve.v1.NamedRepository\"\xd2\x01\n\x14PutRepositoryRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06\x63reate\x18\x03 \x01(\x08\x12\x0b\n\x03url\x18\x04 \x01(\t\x12*\n\x07secrets\x18\x05 \x01(\x0b\x32\x19.curve.v1.TransferSecrets\x12\x10\n\x03key\x18\x06 \x01(\tH\x00\x88\x01\x01\x12\x0c\n\x04pool\x18\x07 \x01(\t\x12\x12\n\nmanaged_by\x18\x08 \x01(\tB\x06\n\x04_key\"\xaa\x01\n\x14UseRepositoryRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0b\n\x03url\x18\x03 \x01(\t\x12\x0e\n\x06\x61\x63tion\x18\x04 \x01(\t\x12\x0b\n\x03key\x18\x05 \x01(\t\x12\x14\n\x0c\x63ontinuation\x18\x06 \x01(\t\x12\x0c\n\x04\x64\x61ta\x18\x07 \x01(\x0c\x12\r\n\x05\x61\x66ter\x18\x08 \x01(\t\"\x1c\n\rSignedRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\"b\n\x14UnwrapDataKeyRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0bwrapped_key\x18\x03 \x01(\x0c\"\x1b\n\x07\x44\x61taKey\x12\x10\n\x08identity\x18\x01 \x01(\tb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1f\x63urve_py/proto/repository.proto\x12\x08\x63urve.v1\x1a\x1b\x63urve_py/proto/common.proto\x1a\x1d\x63urve_py/proto/transfer.proto\"\xfd\x01\n\x0fNamedRepository\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0b\n\x03url\x18\x02 \x01(\t\x12\x0c\n\x04pool\x18\x03 \x01(\t\x12\x11\n\trecipient\x18\x04 \x01(\t\x12\x17\n\x0fhas_credentials\x18\x05 \x01(\x08\x12\x17\n\x0fhas_private_key\x18\x06 \x01(\x08\x12\x12\n\nmanaged_by\x18\x07 \x01(\t\x12\x15\n\rchanged_at_ms\x18\x08 \x01(\x04\x12\r\n\x05users\x18\t \x03(\t\x12\x12\n\nuser_count\x18\n \x01(\x04\x12\x16\n\x0eneeded_backups\x18\x0b \x03(\t\x12\x16\n\x0eneeded_mirrors\x18\x0c \x03(\t\"k\n\x11RepositoryRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x12\n\nwith_users\x18\x03 \x01(\x08\x12\x0b\n\x03url\x18\x04 \x01(\t\"B\n\x17ListRepositoriesRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\"A\n\x0eRepositoryList\x12/\n\x0crepositories\x18\x01 \x03(\x0b\x32\x19.curve.v1.NamedRepository\"\xd2\x01\n\x14PutRepositoryRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06\x63reate\x18\x03 \x01(\x08\x12\x0b\n\x03url\x18\x04 \x01(\t\x12*\n\x07secrets\x18\x05 \x01(\x0b\x32\x19.curve.v1.TransferSecrets\x12\x10\n\x03key\x18\x06 \x01(\tH\x00\x88\x01\x01\x12\x0c\n\x04pool\x18\x07 \x01(\t\x12\x12\n\nmanaged_by\x18\x08 \x01(\tB\x06\n\x04_key\"\xaa\x01\n\x14UseRepositoryRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0b\n\x03url\x18\x03 \x01(\t\x12\x0e\n\x06\x61\x63tion\x18\x04 \x01(\t\x12\x0b\n\x03key\x18\x05 \x01(\t\x12\x14\n\x0c\x63ontinuation\x18\x06 \x01(\t\x12\x0c\n\x04\x64\x61ta\x18\x07 \x01(\x0c\x12\r\n\x05\x61\x66ter\x18\x08 \x01(\t\"\x1c\n\rSignedRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\"b\n\x14UnwrapDataKeyRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0bwrapped_key\x18\x03 \x01(\x0c\"\x1b\n\x07\x44\x61taKey\x12\x10\n\x08identity\x18\x01 \x01(\tb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -36,19 +36,19 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_NAMEDREPOSITORY']._serialized_start=106
   _globals['_NAMEDREPOSITORY']._serialized_end=359
   _globals['_REPOSITORYREQUEST']._serialized_start=361
-  _globals['_REPOSITORYREQUEST']._serialized_end=455
-  _globals['_LISTREPOSITORIESREQUEST']._serialized_start=457
-  _globals['_LISTREPOSITORIESREQUEST']._serialized_end=523
-  _globals['_REPOSITORYLIST']._serialized_start=525
-  _globals['_REPOSITORYLIST']._serialized_end=590
-  _globals['_PUTREPOSITORYREQUEST']._serialized_start=593
-  _globals['_PUTREPOSITORYREQUEST']._serialized_end=803
-  _globals['_USEREPOSITORYREQUEST']._serialized_start=806
-  _globals['_USEREPOSITORYREQUEST']._serialized_end=976
-  _globals['_SIGNEDREQUEST']._serialized_start=978
-  _globals['_SIGNEDREQUEST']._serialized_end=1006
-  _globals['_UNWRAPDATAKEYREQUEST']._serialized_start=1008
-  _globals['_UNWRAPDATAKEYREQUEST']._serialized_end=1106
-  _globals['_DATAKEY']._serialized_start=1108
-  _globals['_DATAKEY']._serialized_end=1135
+  _globals['_REPOSITORYREQUEST']._serialized_end=468
+  _globals['_LISTREPOSITORIESREQUEST']._serialized_start=470
+  _globals['_LISTREPOSITORIESREQUEST']._serialized_end=536
+  _globals['_REPOSITORYLIST']._serialized_start=538
+  _globals['_REPOSITORYLIST']._serialized_end=603
+  _globals['_PUTREPOSITORYREQUEST']._serialized_start=606
+  _globals['_PUTREPOSITORYREQUEST']._serialized_end=816
+  _globals['_USEREPOSITORYREQUEST']._serialized_start=819
+  _globals['_USEREPOSITORYREQUEST']._serialized_end=989
+  _globals['_SIGNEDREQUEST']._serialized_start=991
+  _globals['_SIGNEDREQUEST']._serialized_end=1019
+  _globals['_UNWRAPDATAKEYREQUEST']._serialized_start=1021
+  _globals['_UNWRAPDATAKEYREQUEST']._serialized_end=1119
+  _globals['_DATAKEY']._serialized_start=1121
+  _globals['_DATAKEY']._serialized_end=1148
 # @@protoc_insertion_point(module_scope)

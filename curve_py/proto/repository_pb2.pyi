@@ -37,14 +37,16 @@ class NamedRepository(_message.Message):
     def __init__(self, name: _Optional[str] = ..., url: _Optional[str] = ..., pool: _Optional[str] = ..., recipient: _Optional[str] = ..., has_credentials: _Optional[bool] = ..., has_private_key: _Optional[bool] = ..., managed_by: _Optional[str] = ..., changed_at_ms: _Optional[int] = ..., users: _Optional[_Iterable[str]] = ..., user_count: _Optional[int] = ..., needed_backups: _Optional[_Iterable[str]] = ..., needed_mirrors: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RepositoryRequest(_message.Message):
-    __slots__ = ("header", "name", "with_users")
+    __slots__ = ("header", "name", "with_users", "url")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     WITH_USERS_FIELD_NUMBER: _ClassVar[int]
+    URL_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     with_users: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., with_users: _Optional[bool] = ...) -> None: ...
+    url: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., with_users: _Optional[bool] = ..., url: _Optional[str] = ...) -> None: ...
 
 class ListRepositoriesRequest(_message.Message):
     __slots__ = ("header",)

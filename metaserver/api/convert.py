@@ -12,7 +12,7 @@ from curve_py.proto.transfer_pb2 import BackupTarget
 from curve_py.qos import NO_LIMITS
 from curve_py.types import PROTOCOL_VERSION, volume_uuid
 from metaserver.domain.reach import copyset_count
-from metaserver.domain.repositories import resolved
+from metaserver.domain.repositories import backup_key
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.transfers import is_paused
@@ -155,11 +155,11 @@ def schedule_message(state: MetaState, schedule: Schedule) -> SnapshotSchedule:
     )
 
 
-def target_message(state: MetaState, remote: Remote) -> BackupTarget:
-    """Without the secrets."""
+def target_message(state: MetaState, remote: Remote, *, of_mirror: bool = False) -> BackupTarget:
+    """Without the secrets. A mirror has a key of its own."""
     return BackupTarget(
         url=remote.url,
-        recipient=resolved(state, remote).recipient,
+        recipient=remote.recipient if of_mirror else backup_key(state, remote),
         bytes_per_second=remote.bytes_per_second,
         keep=remote.keep,
         owner=remote.owner.key if remote.owner else None,

@@ -7,11 +7,14 @@ pool's data, because the pool's keys can read all of it. Thread: the asyncio loo
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterable, Iterator
 from dataclasses import fields, is_dataclass, replace
 from functools import cache
 from typing import Any, get_args, get_type_hints
 
+from curve_py.backup.location import Location, parse_location
+from curve_py.errors import InvalidError
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
@@ -42,6 +45,34 @@ def resolved(state: MetaState, remote: Remote) -> Remote:
         return remote
     recipient = remote.recipient if remote.fixed_key else found.recipient or remote.recipient
     return replace(remote, url=found.url, recipient=recipient)
+
+
+def key_holder(state: MetaState, url: str) -> NamedRepository | None:
+    """The named repository whose key applies at a URL or a name. A key belongs to the place, so
+    it also applies to backups that were ordered by URL or under another name.
+    """
+    if (named := state.repositories.get(url)) and named.recipient:
+        return named
+    url = named.url if named else url
+    path = url.partition("?")[0]
+    alike = (e for e in state.repositories.values() if e.recipient and e.url.startswith(path))
+    with contextlib.suppress(InvalidError):  # gRPC stores a URL without parsing it
+        found = (each for each in alike if place_of(each.url) == place_of(url))
+        return max(found, key=lambda each: each.changed_at_ms, default=None)
+    return None
+
+
+def backup_key(state: MetaState, remote: Remote) -> str:
+    """The public key for which a worker encrypts these backups. No command may use it (R16)."""
+    if own := resolved(state, remote).recipient:
+        return own
+    holder = key_holder(state, remote.url)
+    return holder.recipient if holder else ""
+
+
+def place_of(url: str) -> Location:
+    """Raises InvalidError."""
+    return replace(parse_location(url), region="", addressing="")
 
 
 def check_pools(repository: NamedRepository, pool_names: Iterable[str]) -> None:

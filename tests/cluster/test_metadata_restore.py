@@ -195,13 +195,15 @@ def test_backups_and_clones_have_the_data_that_is_newer_than_the_metadata(site, 
             assert_content(client, flat, tail, offset)
         assert_content(client, next(snapshots.list("data")).name, tail, end)
         snapshots.create("data@short")  # its layers have the tail, but its readers do not get it
-        site.curve("backup", "create", "data@short", "--to", site.url)
+        site.curve("backup", "create", "data@short", "--to", site.url, *site.key)
         volumes.resize("data", end + MIB)
         snapshots.create("data@whole")
         assert list(snapshots.diff("data@whole", "data@short")) == [(end, MIB)]
-        site.curve("backup", "create", "data@whole", "--to", site.url)
+        site.curve("backup", "create", "data@whole", "--to", site.url, *site.key)
         image = tmp_path / "image"
-        site.curve("backup", "restore", "data@whole", "--from", site.url, "--output", str(image))
+        site.curve(
+            "backup", "restore", "data@whole", "--from", site.url, "--output", str(image), *site.key
+        )
         assert image.read_bytes().find(tail) == end
 
 

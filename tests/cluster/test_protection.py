@@ -56,14 +56,19 @@ def test_a_repeated_schedule_keeps_its_backups_and_their_encryption(cluster, tmp
     root.volumes().create("again", MIB)
     root.snapshots().schedule("again", "1d", 2, backup_to=url, keep_backups=30, key_file=key)
     first = plan(cluster, "again")
-    for options in ({}, {"backup_to": url}):
+    with pytest.raises(ConflictError, match="has a key"):
+        root.snapshots().schedule("again", "1d", 3, backup_to=url)
+    for options in ({}, {"backup_to": url, "key_file": key}):
         [changed] = root.snapshots().schedule("again", "1d", 3, **options)
         assert (changed.keep, changed.backup) == (3, first)
     repeat = ("snapshot", "schedule", "again", "--every", "1d", "--keep", "3")
-    said = cluster.run(*repeat, "--backup-to", url, "--no-encryption", json=False).stdout
+    with pytest.raises(ConflictError, match="encrypted so far"):
+        root.snapshots().schedule("again", "1d", 3, backup_to=f"{url}-plain")
+    said = cluster.run(*repeat, "--backup-to", f"{url}-plain", "--no-encryption", json=False).stdout
     assert "not encrypted, keeps 30" in said
     assert cluster.curve(*repeat, "--no-backup")["schedules"][0]["backup"] is None
     cluster.curve(*repeat, "--backup-to", url, "--key-file", str(key), "--rate", "1MiB/s")
+    root.repositories().create("again", url, key_file=key)
     for options in (["--no-backup"], [], ["--backup-to", url]):
         [last] = cluster.curve(*repeat, *options)["schedules"]
     kept = [last["backup"][each] for each in ("keep", "recipient", "bytes_per_second")]
@@ -75,9 +80,10 @@ def test_a_repeated_schedule_keeps_its_backups_and_their_encryption(cluster, tmp
     eventually(lambda: root.backups().metadata_schedule().backed_up_at_ms)
     lowered = root.backups().schedule_metadata(url, "2h", 90)
     assert lowered.warning == "The next run will delete up to 7 backups of the metadata."
-    root.backups().schedule_metadata(url, "1h", 96, no_encryption=True)
+    root.backups().schedule_metadata(f"{url}-plain", "1h", 96, no_encryption=True)
     assert not root.backups().metadata_schedule().recipient
     root.backups().unschedule_metadata()
+    root.repositories().delete("again")
 
 
 def test_a_policy_backs_up_finds_damage_and_recovers(cluster, tmp_path):

@@ -103,6 +103,61 @@ def test_the_name_is_enough_and_the_backups_outlive_it(cluster, s3, key_file, mo
     assert "AGE-SECRET-KEY" not in shown
 
 
+def test_the_key_belongs_to_the_repository_under_any_name_or_url(cluster, key_file, tmp_path):
+    root, url, names = cluster.root, str(tmp_path / "repository"), cluster.root.repositories()
+    create_key_file(later := tmp_path / "later")
+
+    def is_encrypted(snapshot, to=url):
+        root.snapshots().create(name := f"keyed@{snapshot}")
+        root.transfers().wait(root.backups().create(name, to).task_id)
+        return BackupCatalog(url).get(name).encrypted
+
+    backed_up(root, "keyed", url)
+    names.create("bare", url)
+    root.snapshots().schedule("keyed", "300d", 1, backup_to=url)
+    names.create("keyed", url, key_file=key_file)
+    assert root.snapshots().schedules("keyed")[0].backup.recipient == read_key(key_file).recipient
+    assert (is_encrypted("url"), is_encrypted("name", "bare")) == (True, True)
+    assert cluster.curve("metadata", "backup", "--to", url)["backup"]["encrypted"]
+    for options in ({}, {"key_file": later}):
+        with pytest.raises(ConflictError, match="key"):
+            names.create("third", url, **options)
+
+    Repository(url).write_marker("")  # as an intruder in the bucket may
+    assert is_encrypted("stripped")
+    Repository(url).write_marker(read_key(later).recipient)
+    with pytest.raises(ConflictError, match="another key"):
+        is_encrypted("planted")
+
+    names.update("keyed", key_file=later)
+    assert is_encrypted("replaced")
+    assert BackupCatalog(url).verify("keyed@replaced", key_file=later) == []
+    root.backups().restore("keyed@url", "unkeyed", "keyed")
+    check_loaded(root, "unkeyed")
+    root.snapshots().unschedule("keyed", ["300d"])
+    names.delete("keyed")
+    for to in (url, "bare"):
+        with pytest.raises(ConflictError, match="has a key"):
+            is_encrypted(f"keyless{len(to)}", to)
+        with pytest.raises(ConflictError, match="has a key"):
+            metadata.store(root.client, Repository(bind(to, root.client.call)))
+    names.update("bare", no_encryption=True)
+    assert not is_encrypted("plain")
+    root.volumes().delete("unkeyed")
+    for task in root.tasks().transfers:
+        if task.url == "bare" and task.state == "failed":
+            root.transfers().cancel(task.task_id)
+    names.delete("bare")
+
+
+def test_a_refused_change_leaves_the_repository_s_key(cluster, s3, key_file):
+    create(cluster, s3, "outer", bucket := s3.new_bucket())
+    with pytest.raises(ConflictError, match="overlaps"):
+        create(cluster, s3, "inner", bucket, pool="own", key_file=key_file)
+    assert Repository(bind("outer", cluster.root.client.call)).recipient == ""
+    cluster.root.repositories().delete("outer")
+
+
 def test_new_credentials_reach_stuck_tasks_after_a_rotation(cluster, s3, key_file):
     root, tasks = cluster.root, cluster.root.transfers()
     create(cluster, s3, "turning", key_file=key_file)

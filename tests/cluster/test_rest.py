@@ -297,9 +297,13 @@ def test_stored_credentials_serve_only_their_repository(cluster, api, minio, tmp
     api("POST /volumes", {"name": "safe", "size": MIB})
     with cluster.connect() as client:
         client.snapshots().schedule("safe", "300d", 1, backup_to=url, key_file=key_file)
-    back_up(cluster, api, "safe@a", url)
+        client.snapshots().create("safe@early")
+        assert "has a key" in api.refusal("POST /backups", {"snapshot": "safe@early", "url": url})
+        client.repositories().create("safe", url, key_file=key_file)
+        back_up(cluster, api, "safe@a", url)
+        client.repositories().delete("safe")
     restore = {"backup": "safe@a", "url": url, "name": "unsafe"}
-    assert "is encrypted" in api.refusal("POST /backups/restore", restore)  # as the schedule's are
+    assert "is encrypted" in api.refusal("POST /backups/restore", restore)
 
     own = {"S3-Access-Key-Id": minio.access_key, "S3-Secret-Access-Key": minio.secret_key}
     back_up(cluster, api, "safe@b", other, headers=own)

@@ -162,8 +162,8 @@ def test_a_worker_backs_up_and_loads_for_a_provisioner(shares, root, key, tmp_pa
         for name in ("restored", "copied"):
             with root.volumes().open(name) as volume:
                 assert volume.read(0, len(DATA)) == DATA
-        root.backups().schedule_metadata(url, "1h", 1)
-        eventually(lambda: list(tmp_path.glob("metadata/*/*.zst")))
+        root.backups().schedule_metadata(url, "1h", 1, key_file=age)
+        eventually(lambda: list(tmp_path.glob("metadata/*/*.age")))
     finally:
         worker.terminate()
         worker.wait()

@@ -16,6 +16,7 @@ from csi_driver.failures import failed_precondition
 from csi_driver.request.backup_parameters import BackupClass
 from csi_driver.request.handle import BackupHandle
 from curve_py.backup.documents import Description
+from curve_py.backup.keys import Key
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.repository import Repository
 from curve_py.backup.requests import backup_target
@@ -53,10 +54,13 @@ async def bound(client: AsyncMetaClient, place: _Place) -> _Place:
     return replace(place, url=await located(client, place.url))
 
 
-async def prepare(backup: BackupClass, *, for_schedule: bool = False) -> None:
-    """Checks the URL and the credentials, and creates the repository if it is missing."""
+async def prepare(
+    client: AsyncMetaClient, backup: BackupClass, *, for_schedule: bool = False
+) -> None:
+    """Checks the URL, the credentials and the key, and creates the repository if it is missing."""
     must_last = for_schedule and bool(backup.credentials.access_key_id)
-    await run(lambda: backup_target(backup.url, backup.credentials, keep=int(must_last)))
+    key, call = Key(backup.public_key) if backup.public_key else None, blocking_call(client)
+    await run(lambda: backup_target(backup.url, backup.credentials, key, 0, must_last, call=call))
 
 
 async def find_complete(handle: BackupHandle, credentials: TransferSecrets) -> Description | None:

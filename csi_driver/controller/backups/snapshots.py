@@ -45,7 +45,7 @@ async def create(
     if is_first:
         volume = await need_source_volume(client, request.source_volume_id)
         handle = BackupHandle(backup.url, f"{volume.name}@{volume_name(name)}")
-        await remote.prepare(backup)
+        await remote.prepare(client, backup)
         if await remote.find_complete(handle, backup.credentials):
             raise already_exists(f"{handle} is a backup of another snapshot. Use another name.")
     (described,) = await take_snapshots(

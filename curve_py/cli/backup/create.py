@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from curve_py.backup.location import is_name
+from curve_py.backup.named import stored_key
 from curve_py.cli.backup.options import (
     BackupArgument,
     EncryptOption,
@@ -41,9 +41,8 @@ def run(
     output = Output(json)
     with Cluster.connect(dir) as cluster:
         task = cluster.backups().create(snapshot, to, key_file=key_file, rate=rate, full=full)
-        named = cluster.repositories().list() if is_name(task.url) else []
-        if key_file is None and not any(e.recipient for e in named if e.name == task.url):
-            output.note("The backup is not encrypted, because no --key-file is given.")
+        if not (key_file or stored_key(task.url, cluster.client.call)):
+            output.note("The backup is not encrypted, because its repository has no key.")
         if not wait:
             sentence = f"Task {task.task_id} backs up '{snapshot}'. See: curve task list"
             return output.result({"task": asdict(task)}, sentence)

@@ -44,12 +44,13 @@ EncryptOption = Annotated[
     typer.Option(
         "--key-file",
         metavar="FILE",
-        help="Encrypt for this age key; the public key is enough.",
+        help="The repository's age key; the public key is enough.",
         show_default=False,
     ),
 ]
 NoEncryptionOption = Annotated[
-    bool, typer.Option("--no-encryption", help="Stop encrypting the schedule's backups.")
+    bool,
+    typer.Option("--no-encryption", help="Allow a repository without a key."),
 ]
 KeyOption = Annotated[
     Path | None,

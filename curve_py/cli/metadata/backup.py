@@ -30,7 +30,7 @@ def run(
         backup = metadata.store(cluster.client, repository, key.recipient if key else "")
     output = Output(json)
     if not backup.encrypted:
-        output.note("The backup is not encrypted, because no --key-file is given.")
+        output.note("The backup is not encrypted, because its repository has no key.")
     output.result(
         {"backup": asdict(backup)}, f"Metadata backup '{backup.name}' is in {repository.url}."
     )

@@ -75,8 +75,9 @@ class AsyncBackups:
         no_encryption: bool = False,
     ) -> Deletions | None:
         """Has the cluster back up its metadata at an interval. The first backup starts at once, and
-        the newest `keep` stay. It replaces an earlier schedule, but keeps that one's encryption
-        unless `key_file` or `no_encryption` is given. Returns what a lower `keep` will delete.
+        the newest `keep` stay. It replaces an earlier schedule. If that one encrypts and the
+        repository has no key, give `key_file` or `no_encryption`. Returns
+        what a lower `keep` will delete.
         """
         return await run_async(
             self._client,

@@ -8,9 +8,10 @@ from __future__ import annotations
 import contextlib
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.client.core.calls import Blocking, Operation, Rpc, feature_call
+from curve_py.client.core.calls import Blocking, Calling, Operation, Rpc, feature_call
 from curve_py.client.core.requests import get_volume
 from curve_py.client.repositories.operations import locate
 from curve_py.client.transfers.operations import has_ended, load
@@ -33,6 +34,9 @@ from curve_py.records.transfers import (
 from curve_py.records.volumes import VolumeInfo
 from curve_py.sizes import parse_rate
 
+if TYPE_CHECKING:
+    from curve_py.backup.named import Call
+
 _call = partial(feature_call, "backups")
 
 KeyFile = Path | str | None
@@ -45,14 +49,14 @@ def target(
     if keep is not None and keep < 1:
         raise InvalidError(f"A schedule cannot keep {keep} backups.", "Give a number like 30.")
 
-    def check() -> pb.BackupTarget:
+    def check(call: Call) -> pb.BackupTarget:
         from curve_py.backup.keys import read_key
         from curve_py.backup.requests import backup_target
 
-        return backup_target(url, None, read_key(key_file), parse_rate(rate), keep or 0)
+        return backup_target(url, None, read_key(key_file), parse_rate(rate), keep or 0, call=call)
 
     url = yield from locate(url)
-    checked: pb.BackupTarget = yield Blocking(check)
+    checked: pb.BackupTarget = yield Calling(check)
     return checked
 
 

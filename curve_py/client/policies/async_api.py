@@ -30,7 +30,7 @@ class AsyncPolicies:
 
     async def update(self, name: str, **options: Unpack[PolicyOptions]) -> PolicyInfo:
         """Changes the given options, and keeps the others. A selector replaces the whole old one.
-        `no_backup` ends the backups, and `no_encryption` their encryption.
+        `no_backup` ends the backups, and only `no_encryption` lets them become plain.
         """
         return await run_async(self._client, operations.put(name, options, exists=True))
 

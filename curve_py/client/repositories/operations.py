@@ -2,18 +2,28 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
+from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from curve_py.client.core.calls import Calling, Operation, feature_call
-from curve_py.errors import ConflictError, ExistsError, InvalidError, NotFoundError
+from curve_py.errors import (
+    ConflictError,
+    CurveError,
+    ErrorKind,
+    ExistsError,
+    InvalidError,
+    NotFoundError,
+)
 from curve_py.proto import repository_pb2 as pb
 from curve_py.records.repositories import RepositoryInfo, repository_info
 
 if TYPE_CHECKING:
     from curve_py.backup.named import Call
+    from curve_py.backup.repository import Repository
 
 _call = partial(feature_call, "named repositories")
 
@@ -96,14 +106,15 @@ def put(
 
     if not re.fullmatch("[ -~]*", request.secrets.access_key_id):  # an error would quote it
         raise InvalidError("An access key id is one line of ASCII.", "Correct the credentials.")
-    known = _known(call, request)
+    known, repository = _known(call, request), None
     if request.url or stores_credentials is not None:
         url = request.url or known.url
         if stores_credentials is None:
             stores_credentials = known.has_credentials or known.url.startswith("file:")
         if url != known.url:
             _check_moved(known, request)
-        objects = Repository(url, request.secrets, create=url != known.url).objects
+        repository = Repository(url, request.secrets, create=url != known.url)
+        objects = repository.objects
         check_abilities(objects)
         request.url = url
         if url != known.url:
@@ -112,7 +123,45 @@ def put(
         request.ClearField("secrets")
         if stores_credentials:
             request.secrets.CopyFrom(objects.secrets)
-    return repository_info(call("PutRepository", request))
+    with _setting_key(call, known, request, repository):
+        return repository_info(call("PutRepository", request))
+
+
+@contextlib.contextmanager
+def _setting_key(
+    call: Call, known: pb.NamedRepository, request: pb.PutRepositoryRequest, at: Repository | None
+) -> Iterator[None]:
+    """Records the key in the repository before the cluster resumes its tasks with it, and takes
+    that back if the cluster refuses. Only an update replaces or removes a key.
+    """
+    from curve_py.backup import encryption
+    from curve_py.backup.keys import parse_key
+    from curve_py.backup.named import bind
+    from curve_py.backup.repository import Repository
+
+    wanted, replaces = known.recipient, request.HasField("key") and not request.create
+    if request.HasField("key"):
+        wanted = request.key and parse_key(request.key).recipient
+    if request.managed_by and wanted == known.recipient:  # the operator repeats its requests
+        replaces = False
+    if not replaces and request.url in ("", known.url):
+        yield
+        return
+    repository = at or Repository(bind(request.name, call))
+    before = repository.recipient
+    if wanted and not encryption.key_of(repository):
+        encryption.check_no_plain_mirror(repository)
+    if replaces:
+        repository.write_marker(wanted)
+    else:
+        encryption.admit(repository, wanted)
+    try:
+        yield
+    except CurveError as error:
+        if error.kind not in (ErrorKind.UNAVAILABLE, ErrorKind.TIMEOUT):  # it may have committed
+            with contextlib.suppress(CurveError):
+                repository.write_marker(before)
+        raise
 
 
 def _known(call: Call, request: pb.PutRepositoryRequest) -> pb.NamedRepository:

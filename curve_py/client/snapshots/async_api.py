@@ -116,8 +116,8 @@ class AsyncSnapshots:
         interval by default, and replaces one with its name. Returns the volume's schedules. With
         `backup_to`, it also backs each snapshot up as `Backups.create` does, and keeps the newest
         `keep_backups` (by default `keep`, or as many as before if that is more). A replaced
-        schedule keeps its backups and their encryption, unless `no_backup` or `no_encryption` ends
-        them. With `rate=None` it keeps their rate too. `deletions` says what the change deletes.
+        schedule keeps its backups unless `no_backup` ends them, and with `rate=None` their rate.
+        Only `no_encryption` lets them become plain. `deletions` says what the change deletes.
         """
         return await run_async(
             self._client,

@@ -10,20 +10,24 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from curve_py.access.key import Role
-from curve_py.backup.location import Location, absolute_location, is_name, parse_location
+from curve_py.backup.keys import parse_key
+from curve_py.backup.location import Location, absolute_location, is_name
+from curve_py.backup.requests import backup_target
+from curve_py.client.core.calls import blocking_call
 from curve_py.client.repositories.operations import locate
 from curve_py.errors import InvalidError, UnauthenticatedError
-from curve_py.proto.transfer_pb2 import TransferSecrets
+from curve_py.proto.transfer_pb2 import BackupTarget, TransferSecrets
+from metaserver.adapters.repository_calls import off_loop
 from metaserver.adapters.sealing import unseal
 from metaserver.api.conditions import check_url
 from metaserver.api.gatekeeper import judging
 from metaserver.api.rest.backend import Backend
 from metaserver.api.rest.shapes import PAGE_MAX
 from metaserver.domain.key_scope import forbid
-from metaserver.domain.repositories import may_use
+from metaserver.domain.repositories import may_use, place_of
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.transfers import is_paused
@@ -47,23 +51,13 @@ async def urls_of(state: MetaState, volume_name: str) -> list[str]:
     return list(dict.fromkeys([*used, *named]))[:PAGE_MAX]
 
 
-async def recipient_for(state: MetaState, volume_name: str, url: str) -> str:
-    """The public key for which the volume's backups at `url` are encrypted, if there is one."""
-    remotes = await _remotes(state, volume_name, with_ended=True)
-    if named := state.repositories.get(url):
-        own = (each.recipient for each in remotes if each.repository == url and each.recipient)
-        return named.recipient or next(own, "")
-    found = await _first_at(_place(url), (each for each in remotes if each.recipient))
-    return found.recipient if found else ""
-
-
 async def access_to(
     backend: Backend, state: MetaState, url: str, given: TransferSecrets | None
 ) -> Access:
     """`given` are the caller's credentials. Raises CurveError."""
     if is_name(url.strip()):
         return Access(await backend.run(locate(url)), None)
-    place = _place(str(absolute_location(url)))
+    place = place_of(str(absolute_location(url)))
     if key := acting_key.get():
         with judging(key.name):
             check_url(key, url, has_credentials=given is not None)
@@ -82,6 +76,16 @@ async def access_to(
             "S3-Access-Key-Id and S3-Secret-Access-Key).",
         )
     return Access(remote.url, unseal(backend.credential, remote.secrets))
+
+
+async def target_at(
+    backend: Backend, access: Access, recipient: str = "", *, rate: int = 0, keep: int = 0
+) -> BackupTarget:
+    """Checks the repository for an order. Raises CurveError."""
+    key, call = parse_key(recipient) if recipient else None, blocking_call(backend.client)
+    return await off_loop(
+        lambda: backup_target(access.url, access.secrets, key, rate, keep, call=call)
+    )
 
 
 async def _remotes(state: MetaState, volume_name: str, *, with_ended: bool) -> list[Remote]:
@@ -113,13 +117,9 @@ def _uses_repository(transfer: Transfer) -> bool:
     return is_restore or transfer.kind is TransferKind.BACKUP
 
 
-def _place(url: str) -> Location:
-    return replace(parse_location(url), region="", addressing="")
-
-
 async def _first_at(place: Location, remotes: Iterable[Remote]) -> Remote | None:
     async for remote in in_slices(remotes):
         with contextlib.suppress(InvalidError):  # gRPC stores a URL without parsing it
-            if _place(remote.url) == place:
+            if place_of(remote.url) == place:
                 return remote
     return None

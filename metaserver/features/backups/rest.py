@@ -19,13 +19,12 @@ from pydantic import Field
 from curve_py.backup import layout
 from curve_py.backup.catalog import BackupCatalog, BackupInfo
 from curve_py.backup.documents import checksum
-from curve_py.backup.keys import parse_key
 from curve_py.backup.location import is_name
 from curve_py.backup.named import Call
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Repository
-from curve_py.backup.requests import backup_target, restore_request
+from curve_py.backup.requests import restore_request
 from curve_py.client import ScheduleInfo
 from curve_py.client.backups import operations as backup_operations
 from curve_py.client.core.attachment import FENCE_SECONDS
@@ -47,7 +46,7 @@ from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.errors import Error, describe
 from metaserver.api.rest.permissions import needs, needs_cluster_admin
 from metaserver.features.backups import repositories
-from metaserver.features.backups.repositories import Access, access_to
+from metaserver.features.backups.repositories import Access, access_to, target_at
 from metaserver.features.transfers.rest import TaskId
 from metaserver.features.volumes.rest import NewClone, Volume, volume_of
 
@@ -87,8 +86,7 @@ class NewBackup(shapes.Body):
     url: Url
     recipient: Annotated[str, Field(pattern="^(age1[a-z0-9]{58})?$")] | None = Field(
         None,
-        description="The public age key to encrypt for; empty: no encryption. By default, the key "
-        "of the volume's schedule or last backup at this URL.",
+        description="The repository's public age key, unless the cluster stores it.",
     )
     rate: Rate = 0
     full: bool = False
@@ -263,11 +261,7 @@ async def create_backup(
     snapshot = await cluster.run(snapshot_operations.get(body.snapshot))
     state = await cluster.current_state()
     access = await access_to(cluster, state, body.url, credentials)
-    recipient = body.recipient
-    if recipient is None:
-        recipient = await repositories.recipient_for(state, snapshot.volume, access.url)
-    key, rate = parse_key(recipient) if recipient else None, parse_rate(body.rate)
-    target = await off_loop(lambda: backup_target(access.url, access.secrets, key, rate))
+    target = await target_at(cluster, access, body.recipient or "", rate=parse_rate(body.rate))
     request = CreateBackupRequest(name=snapshot.name, target=target, full=body.full)
     order = feature_call("backups", "CreateBackup", request, FENCE_SECONDS)
     return transfer_info(await cluster.run(order))
@@ -336,8 +330,8 @@ async def adopt_backups(cluster: Cluster, body: Adoption) -> BackupOrders:
 async def set_schedule(
     cluster: Cluster, credentials: Credentials, name: shapes.PathName, body: NewSchedule
 ) -> Schedules:
-    """Schedules snapshots, and with `backup_to` their backups. These are encrypted like the
-    volume's earlier backups at that URL.
+    """Schedules snapshots, and with `backup_to` their backups. To encrypt these, name the
+    repository with its key.
     """
     if (body.no_backup and body.backup_to) or (body.keep_backups and not body.backup_to):
         raise InvalidError("`keep_backups` needs `backup_to`, and `no_backup` excludes it.")
@@ -346,10 +340,7 @@ async def set_schedule(
     if body.backup_to:
         state = await cluster.current_state()
         access = await access_to(cluster, state, body.backup_to, credentials)
-        recipient = await repositories.recipient_for(state, name, access.url)
-        key, keep = parse_key(recipient) if recipient else None, body.keep_backups or 0
-        target = await off_loop(lambda: backup_target(access.url, access.secrets, key, 0, keep))
-        wanted.backup.CopyFrom(target)
+        wanted.backup.CopyFrom(await target_at(cluster, access, keep=body.keep_backups or 0))
     request = UpdateSchedulesRequest(
         name=name, set=[wanted], no_backup=body.no_backup, keeps_rate=True
     )

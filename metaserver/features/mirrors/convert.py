@@ -57,7 +57,9 @@ def mirror_message(
         name=mirror.name,
         role=mirror.role,
         state=verdict.state,
-        target=target_message(state, state.transfers.open[mirror.transfer_id].remote),
+        target=target_message(
+            state, state.transfers.open[mirror.transfer_id].remote, of_mirror=True
+        ),
         every_seconds=mirror.schedule.every_seconds,
         pool=mirror.pool_name,
         members=[_member_message(state, each) for each in volumes],

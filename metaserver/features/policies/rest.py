@@ -9,18 +9,16 @@ from typing import Annotated, cast
 from fastapi import APIRouter
 from pydantic import Field
 
-from curve_py.backup.requests import backup_target
 from curve_py.client.policies import operations
 from curve_py.client.policies.options import PolicyOptions, request_of
 from curve_py.proto.transfer_pb2 import TransferSecrets
 from curve_py.records.policies import PolicyInfo, ProtectionPage
 from curve_py.types import URL_CHARACTERS_MAX
-from metaserver.adapters.repository_calls import off_loop
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Limit, PathName
-from metaserver.features.backups.repositories import access_to
+from metaserver.features.backups.repositories import access_to, target_at
 from metaserver.features.backups.rest import Credentials, Rate
 
 router = APIRouter(tags=["policies"])
@@ -67,8 +65,7 @@ async def _set(
     if body.backup_to:
         state = await cluster.current_state()
         access = await access_to(cluster, state, body.backup_to, credentials)
-        target = await off_loop(lambda: backup_target(access.url, access.secrets, keep=1))
-        request.backup.CopyFrom(target)
+        request.backup.CopyFrom(await target_at(cluster, access, keep=1))
     return await cluster.run(operations.send(request))
 
 

@@ -18,7 +18,7 @@ from curve_py.types import NAME_CHARACTERS_MAX
 from metaserver.adapters.sealing import seal, unseal
 from metaserver.api.convert import request_id_of, seconds_left
 from metaserver.api.rpc import CLUSTER_ADMINS, PROVISIONERS, VIEWERS, Calls, rpc, to
-from metaserver.domain.repositories import may_use, need_repository
+from metaserver.domain.repositories import key_holder, may_use, need_repository
 from metaserver.features.repositories import commands
 from metaserver.features.repositories.records import NamedRepository, PrivateKey
 from metaserver.features.repositories.signing import Signer, permitted_objects
@@ -46,6 +46,10 @@ class RepositoryCalls(Calls):
 
     @rpc(VIEWERS)
     async def GetRepository(self, request: pb.RepositoryRequest, _: Any) -> pb.NamedRepository:
+        if request.url:
+            holder = key_holder(await self._replicator.read_barrier(), request.url)
+            is_shown = holder and may_use(acting_key.get(), holder)
+            return _message(holder) if holder and is_shown else pb.NamedRepository()
         message = _message(await self._named(request.name))
         if request.with_users and not own_pool():
             message.user_count = commands.user_count(self._state, request.name)

@@ -100,7 +100,8 @@ def assignment_message(
         data_key, secrets = secrets.data_key, unseal(credential, named.secrets)
         secrets.data_key = data_key
     if transfer.content is None:
-        message.target.CopyFrom(target_message(state, remote))
+        of_mirror = transfer.kind is TransferKind.MIRROR
+        message.target.CopyFrom(target_message(state, remote, of_mirror=of_mirror))
         message.target.secrets.CopyFrom(secrets)
         message.tag_key = hmac.digest(credential.keyring().secret, b"curve backup tags", "sha256")
     else:

@@ -27,6 +27,7 @@ def with_renewal(state: MetaState, transfer: Transfer, progress: Progress) -> Pr
 def _renewal(state: MetaState, transfer: Transfer) -> str:
     """A retry would mend only one backup of a schedule."""
     url, volume = shlex.quote(transfer.remote.url), state.volumes.get(transfer.volume_id)
+    url += " --key-file FILE" * bool(transfer.remote.recipient)
     if transfer.kind is TransferKind.MIRROR:
         return f"repeat the `curve mirror enable` or `curve mirror follow` of '{transfer.name}'"
     if transfer.kind is TransferKind.METADATA and transfer.schedule and state.metadata_schedule:

@@ -21,7 +21,8 @@ def test_a_mirror_keeps_its_key_and_follows_the_address(sites, url, tmp_path):
     with pytest.raises(ConflictError, match="mirror 'm'"):
         b.client.repositories().delete("link")
 
-    a.client.repositories().update("link", key_file=second)
+    for site in sites:
+        site.client.repositories().update("link", key_file=second)
     a.mirrors.enable("v", "", name="m", every="2d")
     with pytest.raises(ConflictError, match="Copy the repository"):
         a.client.repositories().update("link", url=str(moved := tmp_path / "moved"))

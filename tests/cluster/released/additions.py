@@ -84,13 +84,13 @@ def add_round(cluster, model, directory, word):
     volumes.delete(f"trashed-{word}")
     cluster.update_pool(trash_time=0)
 
-    url, age = str(directory.parent / "backups"), directory.parent / f"{word}.age"
+    url, age = str(directory.parent / f"backups-{word}"), directory.parent / f"{word}.age"
     create_key_file(age)
     cluster.keys().create(word, "admin", directory / f"{word}.key")
     with Cluster.connect(directory, secret=directory / f"{word}.key") as admin:
         admin.snapshots().schedule(clone, "366d", 2, backup_to=url, keep_backups=30, key_file=age)
         admin.backups().schedule_metadata(url, "366d", 3, key_file=age)
-        admin.transfers().wait(admin.backups().create(f"plain@{word}", url).task_id)
+        admin.transfers().wait(admin.backups().create(f"plain@{word}", f"{url}-plain").task_id)
         admin.keys().create(f"revoked-{word}", "viewer", directory / f"revoked-{word}.key")
         admin.keys().revoke(f"revoked-{word}")
 

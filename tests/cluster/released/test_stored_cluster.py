@@ -15,6 +15,7 @@ from harness.cluster import RunningCluster, processes_of
 from harness.releases import RELEASES
 from harness.wait import eventually
 
+from curve_py.backup.keys import create_key_file
 from curve_py.bench.systems import CurveSystem
 from curve_py.client import Cluster
 from curve_py.errors import ConflictError, CorruptError
@@ -262,6 +263,10 @@ def check_additions_of_0_5(cluster, tmp_path):
         policy, [schedule] = policies.get(name), snapshots.schedules(name)
         assert (policy.paused, policy.backup, schedule.backup) == (True, None, None)
         url = str(tmp_path / name)
+        with pytest.raises(ConflictError, match="encrypted so far"):
+            snapshots.schedule(name, "366d", 2, backup_to=url)
+        create_key_file(key_file := tmp_path / f"{name}.age")
+        cluster.repositories().create(name, url, key_file=key_file)
         [schedule] = snapshots.schedule(name, "366d", 2, backup_to=url)
         for plan in (schedule.backup, policies.update(name, backup_to=url).backup):
             assert (plan.keep, bool(plan.recipient)) == (40, True)  # as before they ended

@@ -184,6 +184,7 @@ def test_encryption_follows_the_key_and_refuses_a_planted_one(history):
         manifest.encryption.recipient = other.recipient
         path.write_bytes(manifest.encode())
     for recipient in (key.recipient, other.recipient, ""):
+        history.repository.write_marker(recipient)
         assert history.back_up(history.snapshot([3]), recipient=recipient).base == ""
 
 

@@ -9,7 +9,7 @@ from metaserver.domain import fates, schedules, transfers
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text, joined, prefixed, schedule_text, volume_name
 from metaserver.domain.log_version import LOG_0_2, since
-from metaserver.domain.repositories import resolved
+from metaserver.domain.repositories import backup_key
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
@@ -102,28 +102,26 @@ def completed(
     no_encryption: bool,
     keeps_rate: bool = False,
 ) -> Schedule:
-    """`wanted` with the backups, the encryption and the number of backups of `known`, where it
-    names none, so that a repeated schedule loses no protection. The leader calls this before it
-    proposes the command, which thus keeps its released meaning (R16). Raises ConflictError.
+    """`wanted` with the backups and the number of backups of `known`, where it names none, so that
+    a repeated schedule loses no protection. The leader calls this before it proposes the command,
+    which thus keeps its released meaning (R16). Raises ConflictError.
     """
     old, new = transfers.remote_of(known) if known else None, wanted.backup
     if new and known and old is None:
         old = known.ended_backup
-    has_key = bool(new and resolved(state, new).recipient)
-    if new and new.repository and has_key and no_encryption:
-        message = f"Repository '{new.repository}' encrypts all its backups."
+    has_key = bool(new and backup_key(state, new))
+    if new and has_key and no_encryption:
+        message = f"Repository '{new.place}' encrypts all its backups."
         raise ConflictError(message, "Leave --no-encryption out, or use another repository.")
     if old is None:
         return replace(wanted, ended_backup=known.ended_backup if known else None)
     if new is None:
         return replace(wanted, backup=old)
-    if (recipient := resolved(state, old).recipient) and not (has_key or no_encryption):
-        if transfers.is_paused(state, old):
-            raise ConflictError(
-                f"Schedule '{wanted.name}' encrypts for an age key that a revoked key has chosen.",
-                "Give --key-file or --no-encryption.",
-            )
-        new = replace(new, recipient=recipient)
+    if backup_key(state, old) and not (has_key or no_encryption):
+        raise ConflictError(
+            f"These backups were encrypted so far, and the cluster has no key for {new.place}.",
+            "Give --key-file, or --no-encryption for plain backups.",
+        )
     if keeps_rate:
         new = replace(new, bytes_per_second=old.bytes_per_second)
     return replace(wanted, backup=replace(new, keep=new.keep or max(old.keep, wanted.keep)))

@@ -197,7 +197,7 @@ def _rescue_metaserver(world: World, step: RemedyStep) -> None:
 def _restore_metadata(world: World, step: RemedyStep) -> None:
     for machine in world.servers.members(METASERVER):
         world.servers.swap_disk(machine, None)
-    command = ("metadata", "restore", f"--from={world.url}")
+    command = ("metadata", "restore", f"--from={world.url}", f"--key-file={world.key_file}")
     done = world.servers.run(*command)  # which starts all servers that can start
     if "add --allow-missing" in done.stderr and any(
         map(world.servers.is_out, world.servers.members())

@@ -27,10 +27,9 @@ class Backups(list):
 
 
 def order(world, snapshot, rate, *, full=False):
-    key_file = world.key_file if world.chance(0.25) else None
-    world.note(f"back up {snapshot.name}: {rate=}, {full=}, encrypted={bool(key_file)}")
+    world.note(f"back up {snapshot.name}: {rate=}, {full=}")
     task = world.client.backups().create(
-        snapshot.name, world.url, key_file=key_file, rate=rate, full=full
+        snapshot.name, world.url, key_file=world.key_file, rate=rate, full=full
     )
     snapshot.was_backed_up = True
     world.part(Backups).append(Backup(snapshot.name, snapshot.size, snapshot, task.task_id))

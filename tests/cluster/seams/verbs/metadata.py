@@ -11,6 +11,7 @@ from cluster.seams.verbs.pools import DAY, set_trash_time
 from harness.wait import eventually
 
 from curve_py.backup import metadata
+from curve_py.backup.keys import read_key
 from curve_py.backup.repository import Repository
 from curve_py.errors import CurveIoError
 
@@ -34,7 +35,8 @@ def note_saved(world, name):
 @registry.set_up
 @verb("metadata backup")
 def back_up_metadata(world):
-    note_saved(world, metadata.store(world.client.client, Repository(world.url)).name)
+    recipient = read_key(world.key_file).recipient
+    note_saved(world, metadata.store(world.client.client, Repository(world.url), recipient).name)
 
 
 @verb("metadata schedule", "metadata unschedule", "metadata list")

@@ -21,7 +21,9 @@ def put(world, tier):
     world.note(f"the policy selects {tier}")
     world.part(Policy).tier = tier
     options = {"every": "300d", "keep": 1, "keep_backups": 2, "verify_every": 1}
-    world.client.policies().put(NAME, labels=f"tier={tier}", backup_to=world.url, **options)
+    world.client.policies().put(
+        NAME, labels=f"tier={tier}", backup_to=world.url, key_file=world.key_file, **options
+    )
 
 
 def label(world, volume, tier):

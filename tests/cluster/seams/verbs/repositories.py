@@ -6,6 +6,7 @@ from cluster.seams.verbs.backups import Backup, Backups, some_backup
 from harness.models.volume import KIB, MIB
 
 from curve_py.backup.catalog import BackupCatalog
+from curve_py.backup.keys import read_key
 from curve_py.errors import ConflictError, NotFoundError
 
 
@@ -32,9 +33,9 @@ def change_repository_under_a_backup(world):
     task = world.client.backups().create(snapshot.name, name, rate=512 * KIB)
     snapshot.was_backed_up = True
     world.part(Backups).append(Backup(snapshot.name, snapshot.size, snapshot, task.task_id))
-    encrypts = world.part(Names)[name] = not world.part(Names)[name]
-    change = {"key_file": world.key_file} if encrypts else {"no_encryption": True}
-    world.client.repositories().update(name, **change)
+    (public := world.directory / "public.key").write_text(read_key(world.key_file).recipient)
+    for key_file in (public, world.key_file):  # each change starts the backup again
+        world.client.repositories().update(name, key_file=key_file)
 
 
 @verb("backup restore", "backup verify")

@@ -31,7 +31,7 @@ def schedule(world, client=None):
     """Adds a schedule, or changes the retention of one."""
     volume = world.some_volume()
     volume.was_scheduled = True
-    new = {"name": world.unique_name("auto"), "key_file": world.pick([None, world.key_file])}
+    new = {"name": world.unique_name("auto"), "key_file": world.key_file}
     options = world.part(Schedules).setdefault(volume, new)
     options.update(keep=world.pick([1, 2]), keep_backups=world.pick([1, 2]))
     put(world, volume, client)

@@ -108,9 +108,7 @@ def test_a_repeated_schedule_keeps_what_it_does_not_name(world):
 
     other = Remote("s3://other", owner=Owner())
     assert repeat(None) == REMOTE
-    assert repeat(other) == replace(other, recipient=REMOTE.recipient, keep=30)
     assert repeat(other, no_encryption=True) == replace(other, keep=30)
     assert repeat(named := replace(other, recipient="age2", keep=1)) == named
-    world.run(REVOKE)
-    with pytest.raises(ConflictError, match="revoked"):
+    with pytest.raises(ConflictError, match="encrypted so far"):
         repeat(other)

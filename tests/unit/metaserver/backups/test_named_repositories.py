@@ -9,6 +9,7 @@ from harness.commands.snapshots import World
 from curve_py.access.key import Role
 from curve_py.errors import ConflictError
 from metaserver.domain.log_version import LOG_0_4, version_of
+from metaserver.domain.repositories import backup_key
 from metaserver.domain.results import Reason
 from metaserver.domain.state_file import restore
 from metaserver.features.access.commands import CreateKey, RevokeKey
@@ -84,10 +85,24 @@ def test_a_schedule_in_the_trash_keeps_its_repository(world):
 
 def test_a_schedule_that_leaves_the_name_stays_encrypted(world):
     plain = replace(DAILY, backup=Remote("s3://other"))
-    assert completed(world.state, DAILY, plain, no_encryption=False).backup.recipient == RECIPIENT
+    with pytest.raises(ConflictError, match="encrypted so far"):
+        completed(world.state, DAILY, plain, no_encryption=False)
     assert completed(world.state, DAILY, DAILY, no_encryption=False).backup.recipient == ""
     with pytest.raises(ConflictError, match="encrypts all"):
         completed(world.state, None, DAILY, no_encryption=True)
+
+
+def test_the_key_of_a_name_applies_to_its_place_and_to_no_other(world):
+    world.run(replace(PUT, name="alias", create=True))
+    for remote in (
+        Remote(PUT.url),
+        Remote(f"{PUT.url}?region=r"),
+        Remote("alias", repository="alias"),
+    ):
+        assert backup_key(world.state, remote) == RECIPIENT
+    for url in ("s3://bucket", f"{PUT.url}b", f"{PUT.url}?endpoint=http://other", "s3:"):
+        assert backup_key(world.state, Remote(url)) == ""
+    assert backup_key(world.state, Remote(PUT.url, recipient="own")) == "own"
 
 
 def test_a_public_key_removes_only_its_own_private_half(world):

@@ -212,7 +212,7 @@ async def test_settings_that_were_out_of_use_come_back(leader):
     await leader.put(no_backup=True, every="1h")
     await leader.put(keep=1, no_backup=True)
     assert not leader.state.policies["p"].ended_backup.secrets
-    await leader.put(to=replace(REMOTE, recipient=""), at="02:00")
+    await leader.put(to=REMOTE, at="02:00")
     after = leader.state.policies["p"]
     assert replace(after, revision=before.revision, runs=before.runs) == before
     await leader.put(no_backup=True)
@@ -235,7 +235,7 @@ async def test_an_old_log_is_raised_only_to_remember_what_would_be_lost(leader):
     leader.replicator.ask_log_versions = older
     assert not await can_remember(leader.replicator, ending)
     said = deletions_by(leader.state, None, old, Schedule("own", DAY, 7)).warning
-    assert "--keep-backups 30 and the key" in said
+    assert "--keep-backups 30." in said
 
 
 async def test_a_change_says_what_the_next_run_deletes(leader):
@@ -264,7 +264,7 @@ async def test_a_change_says_what_the_next_run_deletes(leader):
 @pytest.mark.parametrize(
     ("remote", "command"),
     [
-        (REMOTE, "`curve policy update p --backup-to s3://bucket`"),
+        (REMOTE, "`curve policy update p --backup-to s3://bucket --key-file FILE`"),
         (Remote("r", repository="r"), "`curve repository update r --credentials`"),
     ],
 )
@@ -285,7 +285,7 @@ async def test_a_volumes_own_schedule_is_given_again_to_renew_its_credentials(le
     await leader.night()
     await leader.end_backups(error="No.", remedy=f"Set {AWS_VARIABLES}.")
     [failing] = (await leader.page(state="failing")).volumes
-    assert "schedule a --name s --every 1d --keep 2 --backup-to s3://bucket`" in failing.reason
+    assert "schedule a --name s --every 1d --keep 2 --backup-to s3://bucket --key" in failing.reason
 
 
 async def test_a_schedule_that_lags_behind_its_policy_sends_and_deletes_nothing(leader):
