@@ -116,6 +116,9 @@ class Devices:
             request.read_only, request.shared = True, False
         if not request.HasField("raw"):  # a CSI plugin before version 0.6.0 checks that itself
             request.raw = request.published
+        # No metaserver sees a request for a volume that has its device already.
+        if ENCRYPTED_LABEL in volume.labels.items() and not request.raw:
+            raise encrypted_refusal(volume.name)
         self._records.check(volume.uuid)
         self._attachments.check_publication(volume, request)
         async with self._exclusively(volume.id):
@@ -125,8 +128,6 @@ class Devices:
             if known is not None and known.state == pb.DEVICE_STATE_LOST:
                 await self._end(known, force=False)
             elif known is not None:
-                if ENCRYPTED_LABEL in volume.labels.items() and not request.raw:
-                    raise encrypted_refusal(volume.name)  # no metaserver sees this request
                 self._check_same(known, request)
             if known is None or known.state == pb.DEVICE_STATE_LOST:
                 known = await self._make(volume, request)

@@ -197,8 +197,9 @@ class Exports:
         """
         access = _access_at(address, access or NvmeAccess(), nvme)
         self.release(volume)
-        request = {"verb": "add", "volume": volume, "mode": mode, "options": options}
-        request |= {"steal": steal, "raw": raw, "migrate": migrate, **asdict(access)}
+        request: dict[str, Any] = {"verb": "add", "volume": volume, "mode": mode}
+        request |= {"steal": steal, "raw": raw, "migrate": migrate, "options": options}
+        request |= asdict(access)
         request["refuse_when_attached"] = migrate or not steal  # an older exporter knows only this
         if nvme:
             address = NVME_PREFIX + address

@@ -206,7 +206,7 @@ async def test_an_open_volume_follows_its_map_and_its_loss(either):
     await call(volumes.resize, "a", "4GiB")
     await eventually_async(lambda: volume.size == 4 << 30)
 
-    successor = await call(volumes.open, "a")
+    successor = await call(volumes.open, "a", steal=True)
     await eventually_async(lambda: volume.lost_reason)
     assert (volume.fenced, successor.fenced, successor.closed) == (True, False, False)
     await call(successor.close)

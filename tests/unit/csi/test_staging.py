@@ -81,9 +81,9 @@ class StandIns:
         )
 
     async def attach(
-        self, *, volume_id: int, volume_uuid: str, read_only: bool, shared: bool, published: bool
+        self, *, volume_id, volume_uuid, read_only, shared, published, raw
     ) -> agent_pb2.Device:
-        assert (volume_id, volume_uuid, published) == (7, UUID, True)
+        assert (volume_id, volume_uuid, published, raw) == (7, UUID, True, False)
         self.done.append(
             f"attach {'read_only' if read_only else 'shared' if shared else ''}".strip()
         )
