@@ -285,16 +285,18 @@ class PublishShareRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., directory_id: _Optional[int] = ..., node_id: _Optional[str] = ..., read_only: _Optional[bool] = ..., single_node: _Optional[bool] = ...) -> None: ...
 
 class UnpublishShareRequest(_message.Message):
-    __slots__ = ("header", "volume_id", "directory_id", "node_id")
+    __slots__ = ("header", "volume_id", "directory_id", "node_id", "unless_in_use")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     DIRECTORY_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    UNLESS_IN_USE_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     volume_id: int
     directory_id: int
     node_id: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., directory_id: _Optional[int] = ..., node_id: _Optional[str] = ...) -> None: ...
+    unless_in_use: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., directory_id: _Optional[int] = ..., node_id: _Optional[str] = ..., unless_in_use: _Optional[bool] = ...) -> None: ...
 
 class CreateShareDirectoryRequest(_message.Message):
     __slots__ = ("header", "volume_id", "name", "size_bytes", "enforce_size", "keep", "labels")

@@ -17,16 +17,18 @@ def run(
     node: Annotated[
         str, typer.Option(metavar="N", help="Only from this node; by default from all.")
     ] = "",
+    force: Annotated[
+        bool, typer.Option("--force", help="Take it even while it is mounted there.")
+    ] = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """Take a share and its directories away from the Kubernetes nodes that they are published to.
 
-    Kubernetes normally does this. Use it for a node that Kubernetes has forgotten. Programs that
-    still use the share there lose access to it.
+    Kubernetes normally does this. Use it for a node that Kubernetes has forgotten.
     """
     with Cluster.connect(dir) as cluster:
-        nodes = cluster.shares().unpublish(name, node)
+        nodes = cluster.shares().unpublish(name, node, force=force)
     if not nodes:
         raise NotFoundError(
             f"Share '{name}' is not published" + (f" to node '{node}'." if node else "."),

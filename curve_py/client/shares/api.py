@@ -68,11 +68,11 @@ class Shares:
         """
         return run(self._client, operations.update(name, allow, disallow, floating_address))
 
-    def unpublish(self, name: str, node_id: str = "") -> builtins.list[str]:
+    def unpublish(self, name: str, node_id: str = "", *, force: bool = False) -> builtins.list[str]:
         """Takes the share and its directories away from one Kubernetes node, or from all. Returns
-        the nodes that had them.
+        the nodes that had them. A node that has it mounted needs `force`.
         """
-        return run(self._client, operations.unpublish(name, node_id))
+        return run(self._client, operations.unpublish(name, node_id, force))
 
     def delete(self, name: str, *, force: bool = False, skip_trash: bool = False) -> int | None:
         """Deletes the share and its files. A share that is in use, or has directories, is deleted

@@ -71,11 +71,13 @@ class AsyncShares:
             self._client, operations.update(name, allow, disallow, floating_address)
         )
 
-    async def unpublish(self, name: str, node_id: str = "") -> builtins.list[str]:
+    async def unpublish(
+        self, name: str, node_id: str = "", *, force: bool = False
+    ) -> builtins.list[str]:
         """Takes the share and its directories away from one Kubernetes node, or from all. Returns
-        the nodes that had them.
+        the nodes that had them. A node that has it mounted needs `force`.
         """
-        return await run_async(self._client, operations.unpublish(name, node_id))
+        return await run_async(self._client, operations.unpublish(name, node_id, force))
 
     async def delete(
         self, name: str, *, force: bool = False, skip_trash: bool = False

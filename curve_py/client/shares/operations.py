@@ -98,12 +98,15 @@ def update(
     return share_info((yield from _call("UpdateShare", request)))
 
 
-def unpublish(name: str, node_id: str) -> Operation[list[str]]:
+def unpublish(name: str, node_id: str, force: bool) -> Operation[list[str]]:
     share = yield from get(name)
     clients = [client for client in share.clients if node_id in ("", client.node_id)]
     for directory_id in sorted({client.directory_id for client in clients}):
         request = pb.UnpublishShareRequest(
-            volume_id=share.volume_id, directory_id=directory_id, node_id=node_id
+            volume_id=share.volume_id,
+            directory_id=directory_id,
+            node_id=node_id,
+            unless_in_use=not force,
         )
         yield from _call("UnpublishShare", request, FENCE_SECONDS)
     return sorted({client.node_id for client in clients})

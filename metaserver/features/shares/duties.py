@@ -196,14 +196,27 @@ class Shares:
         share = state.shares.get(volume.volume_id) if volume else None
         if volume is None or share is None or share.clients or not share.allowed_networks:
             return
+        await self._check_no_lease(share, volume.name, lambda _: True, remedy)
 
+    async def check_unmounted_on(self, volume_id: int, node_id: str) -> None:
+        """Raises ConflictError if that node of the share, or without one any, has it mounted."""
+        state = self._replicator.state
+        if share := state.shares.get(volume_id):
+            addresses = {each.address for each in share.clients if node_id in ("", each.node_id)}
+            remedy = "Unmount it there first. If its users may lose unsaved writes, add --force."
+            name = state.volumes[volume_id].name
+            await self._check_no_lease(share, name, lambda each: each in addresses, remedy)
+
+    async def _check_no_lease(
+        self, share: Share, name: str, counts: Callable[[str], bool], remedy: str
+    ) -> None:
         def mounted_from() -> Sequence[str]:
             report = self.heartbeats.report_of(share.volume_id, share.server)
-            return report.mounted_from if report else ()
+            return list(filter(counts, report.mounted_from)) if report else ()
 
         if not await until(self._replicator, lambda: not mounted_from(), _UNMOUNT_SECONDS):
             raise ConflictError(
-                f"Share '{volume.name}' is mounted by {', '.join(mounted_from()[:5])}.", remedy
+                f"Share '{name}' is mounted by {', '.join(mounted_from()[:5])}.", remedy
             )
 
     async def check_new_address(self, share: Share, address: str) -> None:

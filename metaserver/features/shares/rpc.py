@@ -171,6 +171,8 @@ class ShareCalls(Calls):
         request_id, volume_id = request_id_of(request.header), request.volume_id
         command = UnpublishShare(request_id, volume_id, request.directory_id, request.node_id)
         if await self._is_share(request.volume_id):
+            if request.unless_in_use:
+                await self._shares.check_unmounted_on(volume_id, request.node_id)
             await self._shares.unpublish(command, seconds_left(context))
         return Empty()
 

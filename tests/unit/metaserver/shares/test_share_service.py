@@ -320,6 +320,19 @@ async def test_the_mounts_that_a_move_leaves_behind_are_named(cluster, by_hand, 
     assert await after("10.0.0.9") == await after() == ""
 
 
+async def test_an_operator_takes_a_share_only_from_a_node_that_has_unmounted_it(cluster, by_hand):
+    share, (server, node) = by_hand
+    await node.mount(share)
+    request = {"volume_id": share.volume_id, "node_id": node.name, "unless_in_use": True}
+    server.reports[share.volume_id].mounted_from[:] = [node.address, "10.0.0.9"]
+    await asyncio.sleep(2)
+    with pytest.raises(ConflictError, match=rf"mounted by {node.address}\."):
+        await cluster.call("UnpublishShare", pb.UnpublishShareRequest(**request))
+    server.reports[share.volume_id].mounted_from[:] = ["10.0.0.9"]
+    await cluster.call("UnpublishShare", pb.UnpublishShareRequest(**request))
+    assert not (await show(cluster, share)).clients
+
+
 @pytest.mark.parametrize("is_forgotten", [False, True])
 def test_no_share_waits_for_a_server_that_has_lost_its_key(is_forgotten):
     heartbeats, name = ShareHeartbeats(4), "share-server:n1"
