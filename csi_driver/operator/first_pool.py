@@ -7,7 +7,7 @@ import time
 
 from curve_py.errors import CurveError, ExistsError, InvalidError, UnavailableError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.pool_settings import are_in_force
+from curve_py.rules.pool_settings import ACCEPT_RISK, are_in_force
 from curve_py.service.meta_client import MetaClient
 
 # A chunkserver that comes later than this gets its share of the replicas by rebalancing.
@@ -20,7 +20,6 @@ def create_first_pool(
     request: pb.CreatePoolRequest,
     chunkserver_count: int,
     seconds: float,
-    accept_risk: bool = False,
 ) -> None:
     """An existing pool gets only the settings that the request names. Raises the last CurveError
     when `seconds` are over.
@@ -32,7 +31,7 @@ def create_first_pool(
             status = client.call("GetClusterStatus", pb.GetClusterStatusRequest(), 10.0)
             if pool := next((each for each in status.pools if each.name == request.name), None):
                 _apply_settings(client, pool, request.settings)
-                _apply_counts(client, pool, request, accept_risk)
+                _apply_counts(client, pool, request)
                 _apply_locality(client, pool, request.locality)
                 return
             up = sum(server.state == pb.CHUNKSERVER_STATE_UP for server in status.chunkservers)
@@ -47,6 +46,9 @@ def create_first_pool(
         except ExistsError:
             return
         except CurveError as error:
+            if error.remedy == ACCEPT_RISK:
+                remedy = "Correct the pool's `replicas`, or set its `acceptRisk`."
+                raise InvalidError(error.message, remedy) from None
             if isinstance(error, InvalidError) or time.monotonic() > deadline:
                 raise
             _log.warning(error.message, extra={"remedy": error.remedy})
@@ -67,10 +69,8 @@ def _apply_locality(client: MetaClient, pool: pb.Pool, locality: str) -> None:
         _log.info("changed the pool's locality", extra={"pool": pool.name})
 
 
-def _apply_counts(
-    client: MetaClient, pool: pb.Pool, wanted: pb.CreatePoolRequest, accept_risk: bool
-) -> None:
-    if 0 < wanted.replica_count < pool.replica_count and not accept_risk:
+def _apply_counts(client: MetaClient, pool: pb.Pool, wanted: pb.CreatePoolRequest) -> None:
+    if 0 < wanted.replica_count < pool.replica_count and not wanted.accept_risk:
         raise InvalidError(
             f"The pool '{pool.name}' has {pool.replica_count} replicas, and the values ask for "
             f"{wanted.replica_count}.",
@@ -81,7 +81,7 @@ def _apply_counts(
             name=pool.name,
             replica_count=wanted.replica_count,
             failure_domain=wanted.failure_domain,
-            accept_risk=accept_risk,
+            accept_risk=wanted.accept_risk,
         )
         if client.call("UpdatePool", update).replica_count != wanted.replica_count:
             raise UnavailableError("The leading metaserver is too old to change a replica count.")

@@ -387,9 +387,10 @@ def _create_pool(given: argparse.Namespace) -> int:
         failure_domain=given.failure_domain,
         settings=pool_settings(given.disk_class, given.quota, given.overcommit, given.trash_time),
         locality=given.locality,
+        accept_risk=given.accept_risk,
     )
     with MetaClient(
         parse_addresses(given.metaserver), Credential.load(given.secret_file)
     ) as client:
-        create_first_pool(client, request, given.chunkservers, _POOL_SECONDS, given.accept_risk)
+        create_first_pool(client, request, given.chunkservers, _POOL_SECONDS)
     return 0

@@ -6,7 +6,6 @@ servers read the volume's parameters from them too. Pure functions, any thread.
 
 from __future__ import annotations
 
-import hashlib
 import json
 import re
 from dataclasses import dataclass, replace
@@ -36,7 +35,8 @@ from csi_driver.request.parameters import (
 from curve_py.luks.header import LABEL, LABEL_VALUE
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import share_pb2
-from curve_py.types import NAME_CHARACTERS_MAX
+from curve_py.rules.labels import digest_name
+from curve_py.types import CHUNK_BYTES, NAME_CHARACTERS_MAX, SECTOR_BYTES
 
 LABEL_NAME = "csi.name"
 LABEL_REQUEST = "csi.request"
@@ -140,6 +140,7 @@ def parse_request(
     requirement = request.accessibility_requirements
     zones = [topology.segments.get(topology_key) for topology in requirement.requisite]
     parameters = _parameters_of(request)
+    _check_effective(parameters, request)
     is_share = parameters.directory is not None or wants_share(request.volume_capabilities)
     if like is not None:
         mounts = [each.mount for each in request.volume_capabilities if each.HasField("mount")]
@@ -172,6 +173,24 @@ def parse_request(
         is_share,
         source,
     )
+
+
+def _check_effective(parameters: Parameters, request: csi.CreateVolumeRequest) -> None:
+    """Refuses a parameter that no claim of the class would obey. Only new claims are checked."""
+    has_unit = parameters.stripe_unit_bytes not in (0, CHUNK_BYTES)
+    if has_unit and parameters.stripe_count <= 1 and not _source_of(request):
+        raise invalid("stripeUnit has no effect without a stripeCount above 1. Remove it.")
+    if parameters.directory:
+        obeyed = _for_share(parameters, request)
+        dropped = {
+            "fsType": parameters.file_system not in ("", obeyed.file_system),
+            "mkfsOptions": parameters.mkfs_options != obeyed.mkfs_options,
+            "sectorSize": parameters.sector_bytes not in (0, SECTOR_BYTES),
+            "transport": parameters.transport is not obeyed.transport,
+        }
+        for key in filter(dropped.get, dropped):
+            remedy = "Add fsType xfs, or remove it." if key == "mkfsOptions" else "Remove it."
+            raise invalid(f"{key} has no effect on the directories of a share. {remedy}")
 
 
 def _check_encryptable(is_share: bool, has_image: bool) -> None:
@@ -220,7 +239,7 @@ def volume_name(name: str, characters_max: int = NAME_CHARACTERS_MAX) -> str:
     allowed = name.isascii() and name[0].isalnum() and len(name) <= characters_max
     if allowed and all(letter.isalnum() or letter in "._-" for letter in name):
         return name
-    return "csi-" + hashlib.sha256(name.encode()).hexdigest()[:48]
+    return digest_name(name)
 
 
 def context_of(volume: pb.Volume | share_pb2.Share) -> dict[str, str]:

@@ -170,6 +170,7 @@ class Cluster(Connection):
         overcommit: float | str | None = None,
         trash_time: int | str | None = None,
         locality: str | None = None,
+        accept_risk: bool = False,
     ) -> PoolInfo:
         """Creates a pool on the chunkservers that are up. No two replicas of a copyset share a
         `failure_domain`, which is "zone", "server" or "chunkserver". The default is the widest one
@@ -180,7 +181,14 @@ class Cluster(Connection):
         """
         settings = pool_settings(disk_class, quota, overcommit, trash_time)
         operation = pool_operations.create_pool(
-            name, replica_count, copyset_count, failure_domain, auto_grow, settings, locality
+            name,
+            replica_count,
+            copyset_count,
+            failure_domain,
+            auto_grow,
+            settings,
+            locality,
+            accept_risk,
         )
         return run(self.client, operation)
 

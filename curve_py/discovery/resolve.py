@@ -28,6 +28,8 @@ def resolve(
     secret: bytes | Path | str | None,
 ) -> tuple[list[str], Credential]:
     """Returns the metaservers' addresses and the secret. Reads files. Raises CurveError."""
+    if dir is not None and metaservers is not None:
+        raise InvalidError("`dir` and `metaservers` each name a cluster.", "Give one of them.")
     if dir is None and metaservers is None and (joined := host_cluster()):
         metaservers, secret = joined.metaservers, secret or joined.secret_file
     if metaservers is not None:

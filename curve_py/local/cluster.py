@@ -392,7 +392,10 @@ class LocalCluster:
         client.call(
             "CreatePool",
             pb.CreatePoolRequest(
-                name=DEFAULT_POOL, copyset_count=self._copysets, replica_count=replicas
+                name=DEFAULT_POOL,
+                copyset_count=self._copysets,
+                replica_count=replicas,
+                accept_risk=True,  # the user has asked for so few chunkservers
             ),
         )
 

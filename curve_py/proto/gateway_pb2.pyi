@@ -182,7 +182,7 @@ class ListExportsResponse(_message.Message):
     def __init__(self, exports: _Optional[_Iterable[_Union[Export, _Mapping]]] = ..., gateways: _Optional[_Iterable[_Union[Gateway, _Mapping]]] = ..., next_after_volume_id: _Optional[int] = ...) -> None: ...
 
 class UpdateExportRequest(_message.Message):
-    __slots__ = ("header", "name", "volume_id", "allow", "disallow", "any_host", "gateways")
+    __slots__ = ("header", "name", "volume_id", "allow", "disallow", "any_host", "gateways", "replace")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
@@ -190,6 +190,7 @@ class UpdateExportRequest(_message.Message):
     DISALLOW_FIELD_NUMBER: _ClassVar[int]
     ANY_HOST_FIELD_NUMBER: _ClassVar[int]
     GATEWAYS_FIELD_NUMBER: _ClassVar[int]
+    REPLACE_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     volume_id: int
@@ -197,7 +198,8 @@ class UpdateExportRequest(_message.Message):
     disallow: _containers.RepeatedScalarFieldContainer[str]
     any_host: bool
     gateways: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., allow: _Optional[_Iterable[_Union[HostAccess, _Mapping]]] = ..., disallow: _Optional[_Iterable[str]] = ..., any_host: _Optional[bool] = ..., gateways: _Optional[_Iterable[str]] = ...) -> None: ...
+    replace: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., allow: _Optional[_Iterable[_Union[HostAccess, _Mapping]]] = ..., disallow: _Optional[_Iterable[str]] = ..., any_host: _Optional[bool] = ..., gateways: _Optional[_Iterable[str]] = ..., replace: _Optional[bool] = ...) -> None: ...
 
 class DeleteExportRequest(_message.Message):
     __slots__ = ("header", "name", "volume_id", "force")

@@ -907,7 +907,7 @@ class DeletePoolResponse(_message.Message):
     def __init__(self, pool_id: _Optional[int] = ...) -> None: ...
 
 class CreatePoolRequest(_message.Message):
-    __slots__ = ("header", "name", "copyset_count", "replica_count", "failure_domain", "auto_grow", "settings", "locality")
+    __slots__ = ("header", "name", "copyset_count", "replica_count", "failure_domain", "auto_grow", "settings", "locality", "accept_risk")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     COPYSET_COUNT_FIELD_NUMBER: _ClassVar[int]
@@ -916,6 +916,7 @@ class CreatePoolRequest(_message.Message):
     AUTO_GROW_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
     LOCALITY_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_RISK_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     copyset_count: int
@@ -924,7 +925,8 @@ class CreatePoolRequest(_message.Message):
     auto_grow: bool
     settings: PoolSettings
     locality: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., copyset_count: _Optional[int] = ..., replica_count: _Optional[int] = ..., failure_domain: _Optional[str] = ..., auto_grow: _Optional[bool] = ..., settings: _Optional[_Union[PoolSettings, _Mapping]] = ..., locality: _Optional[str] = ...) -> None: ...
+    accept_risk: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., copyset_count: _Optional[int] = ..., replica_count: _Optional[int] = ..., failure_domain: _Optional[str] = ..., auto_grow: _Optional[bool] = ..., settings: _Optional[_Union[PoolSettings, _Mapping]] = ..., locality: _Optional[str] = ..., accept_risk: _Optional[bool] = ...) -> None: ...
 
 class GrowPoolRequest(_message.Message):
     __slots__ = ("header", "name", "copyset_count", "auto_grow")
@@ -1405,7 +1407,7 @@ class SetSectorSizeRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., sector_bytes: _Optional[int] = ...) -> None: ...
 
 class CreateVolumeRequest(_message.Message):
-    __slots__ = ("header", "name", "size_bytes", "pool_name", "stripe_unit_bytes", "stripe_count", "labels", "schedules", "sector_bytes", "exact_size_bytes")
+    __slots__ = ("header", "name", "size_bytes", "pool_name", "stripe_unit_bytes", "stripe_count", "labels", "schedules", "sector_bytes", "exact_size_bytes", "encrypted")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1423,6 +1425,7 @@ class CreateVolumeRequest(_message.Message):
     SCHEDULES_FIELD_NUMBER: _ClassVar[int]
     SECTOR_BYTES_FIELD_NUMBER: _ClassVar[int]
     EXACT_SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    ENCRYPTED_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     size_bytes: int
@@ -1433,7 +1436,8 @@ class CreateVolumeRequest(_message.Message):
     schedules: _containers.RepeatedCompositeFieldContainer[_snapshot_pb2.SnapshotSchedule]
     sector_bytes: int
     exact_size_bytes: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., pool_name: _Optional[str] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., sector_bytes: _Optional[int] = ..., exact_size_bytes: _Optional[int] = ...) -> None: ...
+    encrypted: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., pool_name: _Optional[str] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., sector_bytes: _Optional[int] = ..., exact_size_bytes: _Optional[int] = ..., encrypted: _Optional[bool] = ...) -> None: ...
 
 class LoadVolumeRequest(_message.Message):
     __slots__ = ("header", "volume", "source", "content", "share", "data_bytes")

@@ -7,11 +7,12 @@ that an earlier release has stored keeps its meaning. Pure, any thread.
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Iterable, Mapping
 
 from curve_py.errors import InvalidError
-from curve_py.types import ENCRYPTED_LABEL, LABELS_CHARACTERS_MAX, LABELS_MAX
+from curve_py.types import CLAIM_LABEL, ENCRYPTED_LABEL, LABELS_CHARACTERS_MAX, LABELS_MAX
 
 _CONDITION_FORMS = "Write KEY=VALUE, KEY!=VALUE or KEY."
 _QUOTES = "\"'\u2018\u2019\u201c\u201d"
@@ -19,6 +20,16 @@ _LIST_ITEM = re.compile(rf"[\w./-]+(=[^={_QUOTES}]*|-)")
 _FOREIGN = re.compile(r"!|[^=]*\s(not)?in\s*\(")
 _SPACED_LIST = re.compile(r"=\s*\S+\s+[\w./-]+!?=")
 _DRIVER_PREFIXES = ("csi.", "kubernetes.claim", "kubernetes.snapshot")
+
+
+def is_reserved(key: str) -> bool:
+    """Whether only Curve's own programs set this label, because they rely on it (R16)."""
+    return key in ("", CLAIM_LABEL, ENCRYPTED_LABEL[0]) or key.startswith("csi.")
+
+
+def digest_name(csi_name: str) -> str:
+    """What the CSI driver calls a volume or a snapshot whose name the cluster would not take."""
+    return "csi-" + hashlib.sha256(csi_name.encode()).hexdigest()[:48]
 
 
 def split_labels(given: Iterable[str]) -> list[str]:
@@ -63,7 +74,7 @@ def restored_labels(stored: Mapping[str, str], own: Mapping[str, str]) -> dict[s
         wider = {key: value} | labels
         characters = sum(map(len, (*wider, *wider.values())))
         fits = len(wider) <= LABELS_MAX and characters <= LABELS_CHARACTERS_MAX
-        if fits and not key.startswith(_DRIVER_PREFIXES):
+        if fits and not (is_reserved(key) or key.startswith(_DRIVER_PREFIXES)):
             labels = wider
     return labels
 

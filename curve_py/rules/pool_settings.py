@@ -14,6 +14,7 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.sizes import parse_size, refuse_increment
 from curve_py.types import SECTOR_BYTES
 
+ACCEPT_RISK = "To accept that, give --accept-risk."  # the remedy of each such refusal
 DISK_CLASS_CHARACTERS_MAX = 32
 _DISK_CLASS = re.compile(f"[a-z0-9][a-z0-9_-]{{0,{DISK_CLASS_CHARACTERS_MAX - 1}}}")
 _FACTOR = re.compile(r"([0-9]{1,9}(?:\.[0-9]{1,20})?|\.[0-9]{1,20})\s*([x%]?)")

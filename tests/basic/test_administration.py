@@ -8,12 +8,14 @@ from functools import partial
 import httpx
 import pytest
 from harness.administration import DATA, codes, content, fill, is_settled, say
+from harness.claims import claim_labels
 from harness.wait import eventually
 
 from csi_driver.operator.first_pool import create_first_pool
 from curve_py.client import AsyncCluster
-from curve_py.errors import FencedError
+from curve_py.errors import FencedError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.proto import snapshot_pb2
 from curve_py.rules.pool_settings import pool_settings
 
 MIB = 1 << 20
@@ -147,3 +149,42 @@ async def test_the_asyncio_client_restores_and_the_trash_expires(cluster, client
         assert await other.volumes().delete("y")
         eventually(lambda: not list(client.trash().list("brief")))
         await other.delete_pool("brief")
+
+
+def test_a_new_pool_with_few_replicas_needs_consent(client, curve):
+    for count in (1, 2):
+        assert "--accept-risk" in curve(f"pool create thin --replicas {count}", fails=True)
+    of_chart = pb.CreatePoolRequest(name="thin", replica_count=1, copyset_count=1)
+    with pytest.raises(InvalidError, match="acceptRisk"):
+        create_first_pool(client.client, of_chart, 3, BOUND_SECONDS)
+    assert "thin" not in curve("pool list")
+    curve("pool create thin --replicas 1 --copysets 1 --accept-risk")
+    create_first_pool(client.client, of_chart, 3, BOUND_SECONDS)  # an upgrade needs no consent
+    curve("pool delete thin")
+
+
+def test_only_curve_gives_a_new_volume_a_reserved_label(client, curve):
+    volumes = client.volumes()
+    claimed = volumes.create("claimed", 1 << 20, labels=claim_labels("claimed", "a/b"))
+    keys = ("", "csi.name", "csi.request", "csi.source", "kubernetes.claim", "encryption")
+    for labels in (*({key: "fresh"} for key in keys), claimed.labels):
+        fields = {"name": "fresh", "labels": labels}
+        for method, request in (
+            ("CreateVolume", pb.CreateVolumeRequest(**fields, size_bytes=4096, encrypted=True)),
+            ("CloneVolume", snapshot_pb2.CloneVolumeRequest(**fields, source_name="claimed")),
+            ("LoadVolume", pb.LoadVolumeRequest(volume=fields)),
+        ):
+            with pytest.raises(InvalidError, match="reserved"):
+                client.client.call(method, request)
+        with pytest.raises(InvalidError, match="reserved"):
+            client.snapshots().create("claimed@s", labels=labels)
+    assert "reserved" in curve("volume create fresh 1MiB --label encryption=luks2", fails=True)
+    assert "set and removed" in curve("volume label claimed a=1 a-", fails=True)
+    assert volumes.create("fresh", 1 << 20, encrypted=True).labels == {"encryption": "luks2"}
+    curve("volume delete fresh claimed")
+
+
+@pytest.mark.parametrize(("letter", "count"), [("a", 100_000), ("\u20ac", 100_000), ("a", 2**27)])
+def test_a_very_long_name_is_not_blamed_on_the_metaservers(client, letter, count):
+    with pytest.raises((NotFoundError, InvalidError)):
+        client.volumes().get(letter * count)

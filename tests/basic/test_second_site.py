@@ -3,6 +3,8 @@
 import pytest
 from harness.mirror_sites import MIB, Site, stored, sync
 
+from curve_py.proto.meta_pb2 import CreateVolumeRequest
+
 
 @pytest.fixture(scope="module")
 def sites(module_directory):
@@ -18,7 +20,8 @@ def url(tmp_path):
 def test_a_drill_a_planned_switch_and_back_by_commands(sites, url):
     a, b = sites
     a.volumes.create("data", "8MiB", sector_size=512)
-    a.volumes.create("wal", 4 * MIB + 4096, labels={"encryption": "luks2"})
+    wal = {"name": "wal", "size_bytes": 4 * MIB + 4096, "labels": {"encryption": "luks2"}}
+    a.client.client.call("CreateVolume", CreateVolumeRequest(**wal, encrypted=True))
     a.write("data", size=8 * MIB)
     a.write("wal", 4 * MIB - 4096, 8192)
     said = a.run("mirror", "enable", "data", "wal", "--name", "db", "--to", url, json=False)

@@ -432,7 +432,7 @@ async def test_schedules_on_a_dedicated_worker(cluster, client, model, minio, ur
 
 
 def test_a_clone_into_another_pool(cluster, client, model):
-    client.create_pool("cold", copyset_count=4, replica_count=2)
+    client.create_pool("cold", copyset_count=4, replica_count=2, accept_risk=True)
     filled(model, "hot", 20 * MIB)
     model.scribble("hot")
     for source, name in (("hot@a", "then"), ("hot", "now")):

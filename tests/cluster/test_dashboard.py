@@ -11,6 +11,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from harness.claims import claim_labels
 from harness.clients.browser import (
     act,
     button,
@@ -195,7 +196,7 @@ def test_a_volume_shows_its_node_limits_and_new_backups(page, client, tmp_path):
 
 
 def test_markup_in_labels_and_searches_stays_text(page, client):
-    labels = {"kubernetes.claim": MARKUP, MARKUP: MARKUP}
+    labels = claim_labels("marked", MARKUP) | {MARKUP: MARKUP}
     request = pb.CreateVolumeRequest(name="marked", size_bytes=GIB, labels=labels)
     client.client.call("CreateVolume", request)
     follow(page, "Volumes")

@@ -7,6 +7,7 @@ import shutil
 import time
 
 import pytest
+from harness.claims import claim_labels
 from harness.clients.browser import (
     act,
     button,
@@ -202,7 +203,7 @@ def test_an_image_is_imported_only_from_a_server(page, cluster, tmp_path):
 def test_a_policy_backs_up_a_namespace_to_a_named_repository(page, cluster, tmp_path):
     root = cluster.root
     for name, namespace in (("app-live", "production"), ("app-test", "staging")):
-        root.volumes().create(name, 2 * MIB, labels={"kubernetes.claim": f"{namespace}/app"})
+        root.volumes().create(name, 2 * MIB, labels=claim_labels(name, f"{namespace}/app"))
     write(root, "app-live", b"p" * 4096)
     follow(page, "Backups")
     act(page, "Add repository", "offsite", (tmp_path / "mistyped").as_uri())
@@ -343,7 +344,7 @@ def test_pools_shares_and_the_trash(page, cluster):
 
 def test_the_dialogs_that_delete_name_the_claim(page, cluster):
     labels = {"kubernetes.claim": "shop/db"}
-    cluster.root.volumes().create("claimed", MIB, labels=labels)
+    cluster.root.volumes().create("claimed", MIB, labels=claim_labels("claimed", "shop/db"))
     request = CreateShareRequest(name="homes", size_bytes=512 * MIB, labels=labels)
     cluster.root.client.call("CreateShare", request)
     for links, action, name in (

@@ -223,8 +223,8 @@ def test_keys_and_rights_reach_the_gateways_but_no_log(disk, cluster):
     logs = "".join(log.read_text() for log in cluster.directory.rglob("*.log"))
     assert disk.name in logs
     assert not [key for key in keys.values() if key.split(":")[2] in logs]
-    repeated = cluster.run("gateway", "allow", disk.name, HOST_NQN)
-    assert "without --host-key and --controller-key and --read-only" in repeated.stderr
+    cluster.curve("gateway", "allow", disk.name, HOST_NQN)
+    assert status_of(disk.connect, standby) == nvme.AUTHENTICATION_REQUIRED
 
     disk.gateways.unexport(disk.name, force=True)
     disk.gateways.export(disk.name, any_host=True, read_only=True)

@@ -110,7 +110,7 @@ def test_a_chunkserver_is_not_called_safe_to_stop_after_another_has_failed(clust
 def test_a_store_that_was_down_drops_a_deleted_pool_and_no_other(cluster, client, curve):
     """R1. Its only replica is there, so nothing but the drop can free the space."""
     fill(client, "bystander")
-    client.create_pool("doomed", replica_count=1, copyset_count=1)
+    client.create_pool("doomed", replica_count=1, copyset_count=1, accept_risk=True)
     fill(client, "large", "doomed", DATA * 24)
 
     def holders():  # balancing may move the replica first

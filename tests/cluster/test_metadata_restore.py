@@ -449,7 +449,9 @@ def test_a_second_bootstrap_cannot_harm_a_chunkserver_that_starts_late(site):
 
         def create_pool():
             with contextlib.suppress(NoPlacementError, UnavailableError):
-                return client.create_pool("default", replica_count=1, copyset_count=2)
+                return client.create_pool(
+                    "default", replica_count=1, copyset_count=2, accept_risk=True
+                )
 
         def foreign():
             return [f.subject for f in client.health().findings if f.code == "chunkserver_foreign"]

@@ -60,7 +60,7 @@ def test_what_weakens_a_pool_needs_consent(running):
 @pytest.mark.parametrize(("servers", "domain"), [("aaa", "chunkserver"), ("abc", "server")])
 def test_a_pool_with_one_replica_takes_the_widest_domain_that_fits(running, servers, domain):
     start(running, 1, servers)
-    running.curve("pool", "create", "lone", "--replicas", "1", "--copysets", "1")
+    running.curve("pool", "create", "lone", "--replicas", "1", "--accept-risk", "--copysets", "1")
     update = ("pool", "update", "lone", "--replicas")
     eventually(lambda: "different chunkservers" in refusal(running, *update, "4"))
     running.curve(*update, "3")

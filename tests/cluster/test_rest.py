@@ -14,6 +14,7 @@ import httpx
 import hypothesis
 import jwt
 import pytest
+from harness.claims import claim_labels
 from harness.cluster import RunningCluster
 
 from curve_py.backup.keys import create_key_file
@@ -172,7 +173,7 @@ def test_every_metaserver_shows_a_change_at_once(cluster, apis):
 def test_search_by_name_claim_and_node(cluster, api):
     with MetaClient(cluster.metaservers, cluster.secret) as client:
         for n in range(5):
-            labels = {"kubernetes.claim": f"shop/orders-{n}"}
+            labels = claim_labels(f"pvc-{n}", f"shop/orders-{n}")
             request = pb.CreateVolumeRequest(name=f"pvc-{n}", size_bytes=MIB, labels=labels)
             last = client.call("CreateVolume", request)
         client.call("RegisterNode", pb.RegisterNodeRequest(node_id="worker-7", zone="default"))
@@ -218,7 +219,10 @@ def test_the_family_outlives_its_root(api):
 
 
 def test_shares_pools_and_chunkservers(api):
-    api("POST /pools", {"name": "second", "replica_count": 1, "copyset_count": 1})
+    api(
+        "POST /pools",
+        {"name": "second", "replica_count": 1, "copyset_count": 1, "accept_risk": True},
+    )
     assert ["second"] in api.pages("/pools", "pools", limit=1)
     api("POST /shares", {"name": "files", "size": "1GiB"})
     changed = api("PATCH /shares/files", {"allow": ["127.0.0.0/8"]})
@@ -264,7 +268,8 @@ def back_up(cluster, api, snapshot, url, **more):
 
 def test_backup_and_restore(cluster, api, tmp_path):
     url, data = (tmp_path / "backups").as_uri(), b"kept" * 1024
-    cluster.curve("volume", "create", "kept", "1MiB", "--label", "tier=gold,csi.source=a")
+    with cluster.connect() as client:
+        client.volumes().create("kept", MIB, labels=claim_labels("kept", "a/b") | {"tier": "gold"})
     with cluster.connect() as client, client.volumes().open("kept") as volume:
         volume.write(0, data)
     for snapshot in ("kept@a", "kept@b"):
@@ -344,7 +349,7 @@ def test_generated_requests_get_documented_answers(api, tmp_path, monkeypatch, e
             case.body = {key: pinned.get(key, value) for key, value in case.body.items()}
             if case.path.endswith("/pools"):
                 case.body |= {"copyset_count": 1, "auto_grow": False}
-        if "/backups" in case.path:
+        if "/backups" in case.path and case.method != "POST":
             case.query = {**(case.query or {}), "url": url}
         case.call_and_validate(base_url=api.root, headers=api.headers, checks=wanted, timeout=120)
 

@@ -71,7 +71,7 @@ def running(module_directory):
         site.start(metaservers=1, chunkservers=2)
         with site.connect() as site.client, ImageServer(files) as site.web:
             site.volumes, site.snapshots = site.client.volumes(), site.client.snapshots()
-            site.client.create_pool("other", replica_count=1, copyset_count=8)
+            site.client.create_pool("other", replica_count=1, copyset_count=8, accept_risk=True)
             yield site
     finally:
         site.run("down")
@@ -320,7 +320,7 @@ def test_a_load_that_cannot_fit_leaves_room_for_other_volumes(site):
     site.snapshots.create("large@s")
     site.client.transfers().wait(site.back_up("large@s"))
     eventually(lambda: site.used_bytes() >= 200 * MIB)
-    site.client.create_pool("twice", replica_count=2, copyset_count=8)
+    site.client.create_pool("twice", replica_count=2, copyset_count=8, accept_risk=True)
     with pytest.raises(NoSpaceError, match="do not fit"):
         site.client.backups().restore("large@s", "new", site.url, pool="twice")
     load_id = site.volumes.clone("large@s", "new", pool="twice").load_id

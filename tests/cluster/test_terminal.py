@@ -7,6 +7,7 @@ import re
 import sys
 
 import pytest
+from harness.claims import claim_labels
 from harness.keyed_cluster import keyed_cluster
 from harness.wait import eventually
 
@@ -67,7 +68,7 @@ def on_terminal(monkeypatch):
 
 
 def test_tables_fit_and_keep_names_whole(cluster, curve, on_terminal):
-    curve(f"volume create {PVC} 64MiB --label kubernetes.claim=shop/orders-postgres-0")
+    cluster.root.volumes().create(PVC, "64MiB", labels=claim_labels(PVC, "shop/orders-postgres-0"))
     curve(f"snapshot create {PVC}@nightly")
     on_terminal()
     for noun in ("volume", "snapshot", "chunkserver", "host", "metaserver", "pool", "copyset"):
@@ -147,7 +148,7 @@ def test_a_deletion_names_the_claim_and_asks_on_a_terminal(cluster, curve, on_te
     labels = {"kubernetes.claim": "shop/db"}
     for name in ("scripted", "answered", "confirmed"):
         if noun == "volume":
-            cluster.root.volumes().create(name, MIB, labels=labels)
+            cluster.root.volumes().create(name, MIB, labels=claim_labels(name, "shop/db"))
         else:
             request = CreateShareRequest(name=name, size_bytes=512 * MIB, labels=labels)
             cluster.root.client.call("CreateShare", request)
@@ -178,7 +179,7 @@ def test_copies_of_an_encrypted_volume_keep_its_label(cluster, curve, tmp_path):
 
 def test_stored_text_does_not_control_the_terminal(cluster, curve):
     volumes = cluster.root.volumes()
-    volumes.create("marked", MIB, labels={"kubernetes.claim": ESCAPE})
+    volumes.create("marked", MIB, labels=claim_labels("marked", ESCAPE))
     with volumes.open("marked", holder=ESCAPE):
         for line in ("list", "show marked", "show marked --json", "attachments", "delete marked"):
             printed = curve(f"volume {line}", None)

@@ -55,7 +55,7 @@ def test_an_absent_store_is_kept_for_every_copyset_that_awaits_it(servers, repli
         away = servers.chunkserver(cluster, "chunkserver-2").store_id
         if replica_count == 2:
             cluster.drain_chunkserver(servers.chunkserver(cluster, "chunkserver-3").store_id)
-        cluster.create_pool(replica_count=replica_count, copyset_count=64)
+        cluster.create_pool(replica_count=replica_count, copyset_count=64, accept_risk=True)
         cluster.volumes().create("v", 512 * MIB, stripe_unit_bytes=UNIT, stripe_count=32)
         sectors = [os.urandom(SECTOR) for _ in range(32)]
         with cluster.volumes().open("v") as volume:

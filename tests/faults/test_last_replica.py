@@ -25,7 +25,7 @@ def test_only_what_can_be_lost_needs_consent_and_is_fenced(servers):
     with servers.connect() as cluster:
         volumes = cluster.volumes()
         for count in (1, 2):
-            cluster.create_pool(f"p{count}", copyset_count=4, replica_count=count)
+            cluster.create_pool(f"p{count}", copyset_count=4, replica_count=count, accept_risk=True)
             volumes.create(f"v{count}", 1024 * MIB, pool=f"p{count}", stripe_count=64)
         one, two = volumes.open("v1"), volumes.open("v2")
         offsets = range(0, 1024 * MIB, 16 * MIB)

@@ -24,7 +24,7 @@ DRAIN = ("drain", "--ignore-daemonsets", "--delete-emptydir-data")
 REPLACE = ("exec", "-n", NAMESPACE, "deploy/curve-operator", "--", "curve-operator", "replace-node")
 SPARE = "node4"  # cordoned until it replaces another node
 SMALL = (
-    "--set=chunkserver.replicas=1,metaserver.replicas=1,pool.replicas=1",
+    "--set=chunkserver.replicas=1,metaserver.replicas=1,pool.replicas=1,pool.acceptRisk=true",
     "--set=shares.enabled=false,workers.enabled=false,csi.controllerReplicas=1",
 )
 

@@ -50,7 +50,7 @@ def test_drain_guards_run_only_while_a_pool_has_one_replica(story):
     bed = story.bed
     assert not bed.pods("drain-guard")
 
-    bed.curve("pool", "create", "alone", "--replicas", "1", "--copysets", "4")
+    bed.curve("pool", "create", "alone", "--replicas", "1", "--accept-risk", "--copysets", "4")
     bed.wait(lambda: sum(map(is_ready, bed.pods("drain-guard").values())) == 3, "three guards")
     assert not any(bed.evict(name) for name in bed.pods("drain-guard"))
 

@@ -167,7 +167,7 @@ class Workload:
     """Writes to a volume, and knows what the volume must hold."""
 
     def __init__(self, cluster: Cluster) -> None:
-        cluster.create_pool(replica_count=1, copyset_count=8)
+        cluster.create_pool(replica_count=1, copyset_count=8, accept_risk=True)
         cluster.volumes().create("v", "1GiB", stripe_unit_bytes=MIB, stripe_count=32)
         self.volume = cluster.volumes().open("v")
         self.expected = bytearray(VOLUME_BYTES)

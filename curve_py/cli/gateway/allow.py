@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import replace
+import dataclasses
 from typing import Annotated
 
 import typer
@@ -23,7 +22,7 @@ from curve_py.cli.nvme_options import (
 )
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.client import Cluster, ExportInfo
+from curve_py.client import Cluster
 from curve_py.client.gateways.operations import WAIT_SECONDS
 from curve_py.errors import InvalidError
 
@@ -41,6 +40,9 @@ def run(
     read_only: Annotated[
         bool, typer.Option("--read-only", help="Refuse the writes of these hosts.")
     ] = False,
+    replace: Annotated[
+        bool, typer.Option("--replace", help="Drop the keys and the --read-only that you omit.")
+    ] = False,
     timeout: TimeoutOption = WAIT_SECONDS,
     no_wait: NoWaitOption = False,
     dir: DirOption = None,  # noqa: A002
@@ -48,8 +50,7 @@ def run(
 ) -> None:
     """Admit hosts to an export.
 
-    A host that is admitted already gets exactly the keys and rights that are given here. The
-    command warns if the host loses a key or may now write.
+    A host that is admitted already keeps the keys that you omit, and stays read-only.
     """
     access = access_of([*(hosts or ()), *(allow_host or ())], any_host, host_key, controller_key)
     if not access.hosts and read_only:
@@ -59,26 +60,9 @@ def run(
         )
     if not (access.hosts or any_host):
         raise InvalidError("No host is named.", "Give its NQN, or --allow-any-host.")
-    allowed = [replace(host, read_only=read_only) for host in access.hosts]
+    allowed = [dataclasses.replace(host, read_only=read_only) for host in access.hosts]
     with Cluster.connect(dir) as cluster:
-        before = cluster.gateways().get(volume)
-        export = cluster.gateways().update(volume, allow=allowed, any_host=any_host or None)
-        for warning in _weakenings(before, export):
-            Output(json).warn(warning)
+        export = cluster.gateways().update(
+            volume, allow=allowed, any_host=any_host or None, replace=replace
+        )
         print_change(Output(json), cluster, export, 0 if no_wait else timeout)
-
-
-def _weakenings(before: ExportInfo, after: ExportInfo) -> Iterator[str]:
-    known = {host.nqn: host for host in before.hosts}
-    for new in after.hosts:
-        old = known.get(new.nqn, new)
-        lost = {
-            "--host-key": old.has_key and not new.has_key,
-            "--controller-key": old.has_controller_key and not new.has_controller_key,
-            "--read-only": old.read_only and not new.read_only,
-        }
-        if options := " and ".join(option for option in lost if lost[option]):
-            yield (
-                f"Warning: {new.nqn} is now admitted without {options}. If you did not mean that, "
-                "repeat the command with all of the host's options."
-            )

@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.pool.settings import (
     DiskClassOption,
@@ -51,6 +51,7 @@ def run(
             help="What replicas of a copyset must not share; by default the widest possible."
         ),
     ] = DomainChoice.WIDEST,
+    accept_risk: AcceptRiskOption = False,
     disk_class: DiskClassOption = None,
     quota: QuotaOption = None,
     overcommit: OvercommitOption = None,
@@ -73,6 +74,7 @@ def run(
             overcommit=overcommit,
             trash_time=trash_time,
             locality=locality,
+            accept_risk=accept_risk,
         )
     Output(json).result(
         {"pool": asdict(pool)},

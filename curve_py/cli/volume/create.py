@@ -18,9 +18,9 @@ from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.cli.volume.size import HEADER_LINE, rounding_lines
 from curve_py.client import Cluster
-from curve_py.luks.header import HEADER_BYTES, LABEL, LABEL_VALUE
+from curve_py.luks.header import HEADER_BYTES
 from curve_py.rules.labels import parse_labels
-from curve_py.sizes import format_size, parse_size, parse_volume_size
+from curve_py.sizes import format_size, parse_size
 
 
 def run(
@@ -53,11 +53,12 @@ def run(
     with Cluster.connect(dir) as cluster:
         volume = cluster.volumes().create(
             name,
-            parse_volume_size(size) + header_bytes,
+            size,
             stripe_unit_bytes=parse_size(stripe_unit),
             stripe_count=stripe_count,
             pool=pool,
-            labels=parse_labels(label or ()) | ({LABEL: LABEL_VALUE} if encrypted else {}),
+            labels=parse_labels(label or ()),
+            encrypted=encrypted,
             sector_size=sector_size,
         )
     Output(json).result(

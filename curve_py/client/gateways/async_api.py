@@ -57,12 +57,13 @@ class AsyncGateways:
         disallow: Sequence[str] = (),
         any_host: bool | None = None,
         gateways: Sequence[str] = (),
+        replace: bool = False,
     ) -> ExportInfo:
-        """Changes the export's hosts or gateways. An entry of `allow` replaces the one with its
-        NQN. A host that loses a right is fenced when the call returns, and the other hosts
-        reconnect.
+        """Changes the export's hosts or gateways. Without `replace`, a known host keeps omitted
+        keys and stays read-only. A host that loses a right is fenced when the call returns, and the
+        other hosts reconnect.
         """
-        operation = operations.update(name, allow, disallow, any_host, gateways)
+        operation = operations.update(name, allow, disallow, any_host, gateways, replace)
         return await run_async(self._client, operation)
 
     async def unexport(self, name: str, *, force: bool = False) -> bool:

@@ -86,7 +86,12 @@ def wait(name: str, seconds: float) -> Operation[ExportInfo]:
 
 
 def update(
-    name: str, allow: Hosts, disallow: Sequence[str], any_host: bool | None, gateways: Sequence[str]
+    name: str,
+    allow: Hosts,
+    disallow: Sequence[str],
+    any_host: bool | None,
+    gateways: Sequence[str],
+    replace: bool = False,
 ) -> Operation[ExportInfo]:
     request = pb.UpdateExportRequest(
         name=name,
@@ -94,6 +99,7 @@ def update(
         disallow=split_list(disallow),
         any_host=any_host,
         gateways=_names(gateways),
+        replace=replace,
     )
     return export_info((yield from _call("UpdateExport", request, FENCE_SECONDS)))
 

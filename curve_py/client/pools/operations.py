@@ -27,6 +27,7 @@ def create_pool(
     auto_grow: bool | None,
     settings: pb.PoolSettings,
     locality: str | None = None,
+    accept_risk: bool = False,
 ) -> Operation[PoolInfo]:
     check_positive("The number of replicas", replica_count)
     if copyset_count is not None:
@@ -38,6 +39,7 @@ def create_pool(
         failure_domain=failure_domain,
         auto_grow=auto_grow,
         locality=locality,
+        accept_risk=accept_risk,
     )
     if locality:
         _check_knows_locality(locality, *(yield Rpc("ListPools", pb.ListPoolsRequest())).pools)

@@ -34,12 +34,14 @@ class Volumes(VolumeOpener):
         pool: str = "",
         labels: Mapping[str, str] | None = None,
         sector_size: int | str | None = None,
+        encrypted: bool = False,
     ) -> VolumeInfo:
         """Creates a thin volume. `size` is a number of bytes or a text such as "10GiB". An empty
-        `pool` means the pool `default`. `sector_size` is 512, or by default 4096.
+        `pool` means the pool `default`. `sector_size` is 512, or by default 4096. `encrypted` is
+        the option `--encrypted`.
         """
         operation = operations.create_volume(
-            name, size, stripe_unit_bytes, stripe_count, pool, labels, sector_size
+            name, size, stripe_unit_bytes, stripe_count, pool, labels, sector_size, encrypted
         )
         return run(self._client, operation)
 

@@ -12,6 +12,7 @@ from curve_py.client.core.requests import (
     check_stripes,
     get_volume,
 )
+from curve_py.luks.header import HEADER_BYTES, LABEL, LABEL_VALUE
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
 from curve_py.qos import check_limits
@@ -35,8 +36,14 @@ def create_volume(
     pool: str,
     labels: Mapping[str, str] | None = None,
     sector_size: int | str | None = None,
+    encrypted: bool = False,
 ) -> Operation[VolumeInfo]:
     check_stripes(stripe_unit_bytes, stripe_count)
+    if encrypted:
+        size, labels = (
+            parse_volume_size(size) + HEADER_BYTES,
+            {LABEL: LABEL_VALUE, **(labels or {})},
+        )
     request = pb.CreateVolumeRequest(
         name=name,
         pool_name=pool,
@@ -45,6 +52,7 @@ def create_volume(
         stripe_unit_bytes=stripe_unit_bytes,
         stripe_count=stripe_count,
         labels=labels,
+        encrypted=encrypted,
         sector_bytes=parse_device_sector(sector_size),
     )
     yield from check_sectors_known(request.sector_bytes)

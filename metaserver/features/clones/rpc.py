@@ -29,6 +29,7 @@ from metaserver.features.snapshots.commands.flattening import FlattenVolume
 from metaserver.features.snapshots.rpc import check_named
 from metaserver.features.transfers.records import Content, Remote
 from metaserver.features.transfers.room import check_fits
+from metaserver.features.volumes.commands.labelling import check_first_labels
 from metaserver.features.volumes.records import facts_of
 from metaserver.features.volumes.rpc import create_volume_command, usable_sector_bytes
 from metaserver.service.acting_key import acting_key, own_pool
@@ -44,6 +45,7 @@ class CloneCalls(Calls):
     @rpc(to(*PROVISIONERS, when=safe_remotes), CLONED)
     async def CloneVolume(self, request: pb.CloneVolumeRequest, context: Any) -> meta_pb2.Volume:
         check_reference(request.source_name, request.source_id)
+        check_first_labels(request.name, request.labels)
         command = CloneVolume(
             request_id=request_id_of(request.header),
             at_ms=clock.now_ms(),
@@ -98,6 +100,7 @@ class CloneCalls(Calls):
         if len(source.version) > URL_CHARACTERS_MAX:
             raise InvalidError(f"A source's version has at most {URL_CHARACTERS_MAX} characters.")
         state, wanted = self._state, request.volume
+        check_first_labels(wanted.name, wanted.labels, encrypted=True)  # as its source may be
         pool = state.pool_of_name(wanted.pool_name or own_pool() or DEFAULT_POOL)
         if pool and request.data_bytes and not state.find_volume(wanted.name, 0):
             check_fits(state, self._meta.health, pool, request.data_bytes)

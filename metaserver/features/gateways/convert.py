@@ -33,6 +33,15 @@ def host_of(message: pb.HostAccess) -> ExportHost:
     return ExportHost(nqn, key, own, message.read_only)
 
 
+def hosts_of(messages: Iterable[pb.HostAccess]) -> tuple[ExportHost, ...]:
+    """Each once. Raises InvalidError."""
+    hosts: dict[str, ExportHost] = {}
+    for host in map(host_of, messages):
+        if hosts.setdefault(host.nqn, host) != host:
+            raise InvalidError(f"{host.nqn} is given with different rights.", "Give it once.")
+    return tuple(hosts.values())
+
+
 def names_of(names: Iterable[str]) -> tuple[str, ...]:
     """Names of gateways, in order and each once. Raises InvalidError."""
     distinct = tuple(dict.fromkeys(names))

@@ -6,11 +6,12 @@ request does not rule out a downgrade.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+import asyncio
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from curve_py.access.key import Role
-from curve_py.errors import NotFoundError
+from curve_py.errors import InvalidError, NotFoundError
 from curve_py.nvme import parse_host_nqn
 from curve_py.proto import gateway_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
@@ -18,7 +19,8 @@ from metaserver.api.conditions import assigned
 from metaserver.api.convert import request_id_of, seconds_left
 from metaserver.api.rpc import CLUSTER_ADMINS, PROVISIONERS, VIEWERS, Calls, rpc, to
 from metaserver.domain.key_scope import check_not_revoked, forbid
-from metaserver.domain.results import Done
+from metaserver.domain.log_version import LOG_0_6
+from metaserver.domain.results import Done, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME
 from metaserver.features.access.records import KeyRecord
@@ -29,6 +31,7 @@ from metaserver.features.gateways.commands.exports import (
     DeleteExport,
     PublishExport,
     UpdateExport,
+    with_omitted,
 )
 from metaserver.features.gateways.commands.gateways import RemoveGateway
 from metaserver.features.gateways.convert import (
@@ -38,12 +41,14 @@ from metaserver.features.gateways.convert import (
     gateway_messages,
     heartbeat_answer,
     host_of,
+    hosts_of,
     names_of,
 )
 from metaserver.features.gateways.duties import Gateways
 from metaserver.features.gateways.records import Export
 from metaserver.features.volumes.records import Volume
 from metaserver.service.acting_key import is_visible, narrow
+from metaserver.service.metaserver import error_of
 from metaserver.service.passes import in_slices
 
 _WAIT_SECONDS_MAX = 3.0  # well within one try of a client
@@ -57,6 +62,7 @@ def as_own_gateway(_: MetaState, key: KeyRecord, request: Any) -> None:
 @dataclass
 class GatewayCalls(Calls):
     _gateways: Gateways
+    _completing: asyncio.Lock = field(default_factory=asyncio.Lock, init=False)
 
     @rpc(PROVISIONERS, VOLUME)
     async def CreateExport(self, request: pb.CreateExportRequest, _: Any) -> pb.Export:
@@ -66,7 +72,7 @@ class GatewayCalls(Calls):
             CreateExport(
                 request_id=request_id_of(request.header),
                 volume_id=volume.volume_id,
-                hosts=tuple(map(host_of, request.hosts)),
+                hosts=hosts_of(request.hosts),
                 any_host=request.any_host,
                 read_only=request.read_only,
                 gateways=names_of(request.gateways),
@@ -128,17 +134,31 @@ class GatewayCalls(Calls):
     @rpc(PROVISIONERS, VOLUME)
     async def UpdateExport(self, request: pb.UpdateExportRequest, context: Any) -> pb.Export:
         volume = await self._volume_of(request)
-        await self._meta.change(
-            UpdateExport(
-                request_id=request_id_of(request.header),
-                volume_id=self._export_of(volume).volume_id,
-                allow=tuple(map(host_of, request.allow)),
-                disallow=tuple(map(parse_host_nqn, request.disallow)),
-                sets_any_host=request.HasField("any_host"),
-                any_host=request.any_host,
-                gateways=names_of(request.gateways),
-            )
+        command = UpdateExport(
+            request_id=request_id_of(request.header),
+            volume_id=self._export_of(volume).volume_id,
+            allow=hosts_of(request.allow),
+            disallow=tuple(map(parse_host_nqn, request.disallow)),
+            sets_any_host=request.HasField("any_host"),
+            any_host=request.any_host,
+            gateways=names_of(request.gateways),
         )
+        if both := {host.nqn for host in command.allow}.intersection(command.disallow):
+            raise InvalidError(f"{min(both)} is both allowed and disallowed.", "Do one.")
+        if request.replace and not command.allow:
+            raise InvalidError("--replace applies to named hosts.", "Name them, or leave it out.")
+        if request.replace or not command.allow:
+            await self._meta.change(command)
+        elif self._state.log_version >= LOG_0_6:
+            await self._meta.change(replace(command, keeps_omitted=True))
+        else:
+            async with self._completing:  # older metaservers must get the whole entries
+                await self._replicator.read_barrier()
+                try:
+                    allow = with_omitted(self._export_of(volume), command.allow)
+                except RefusedError as error:
+                    raise error_of(error.refusal) from None
+                await self._meta.change(replace(command, allow=allow))
         await self._meta.shut_out(volume.volume_id, seconds_left(context))
         return self._export_message(volume)
 

@@ -1,4 +1,4 @@
-"""The checks before a pool's replica count or failure domain changes. Pure, any thread."""
+"""The checks before a pool gets its replica count or failure domain. Pure, any thread."""
 
 from __future__ import annotations
 
@@ -6,14 +6,13 @@ from collections import Counter
 
 from curve_py.errors import ConflictError, InvalidError, NoSpaceError
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
+from curve_py.rules.pool_settings import ACCEPT_RISK
 from curve_py.sizes import format_size
 from curve_py.types import POOL_REPLICAS_MAX
 from metaserver.domain.placement import ImpossiblePlacementError, choose_domain, domain_of
 from metaserver.domain.state import MetaState
 from metaserver.features.pools.records import FailureDomain, Pool
 from metaserver.service.health import Heard
-
-_ACCEPT = "To accept that, give --accept-risk."
 
 
 def check_replica_count(count: int) -> None:
@@ -34,20 +33,26 @@ def implied_domain(state: MetaState, name: str, replica_count: int) -> FailureDo
     return None
 
 
-def check_no_risk(before: Pool, after: Pool) -> None:
-    """Raises ConflictError for a change that the operator must confirm."""
-    if after.replica_count != before.replica_count and after.replica_count < 3:
+def check_enough_replicas(name: str, count: int) -> None:
+    """Raises ConflictError for a count that the operator must confirm."""
+    if count < 3:
         effect = (
             "With one replica, the failure of any of its disks loses data"
-            if after.replica_count == 1
+            if count == 1
             else "With two replicas, the failure of either one stops I/O"
         )
-        raise ConflictError(f"{effect} in pool '{after.name}'.", _ACCEPT)
+        raise ConflictError(f"{effect} in pool '{name}'.", ACCEPT_RISK)
+
+
+def check_no_risk(before: Pool, after: Pool) -> None:
+    """Raises ConflictError for a change that the operator must confirm."""
+    if after.replica_count != before.replica_count:
+        check_enough_replicas(after.name, after.replica_count)
     if before.replica_count > 1 and before.failure_domain.is_wider_than(after.failure_domain):
         raise ConflictError(
             f"Pool '{after.name}' would no longer be sure to survive the loss of a "
             f"{before.failure_domain}.",
-            _ACCEPT,
+            ACCEPT_RISK,
         )
 
 

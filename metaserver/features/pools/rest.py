@@ -43,11 +43,14 @@ class PoolSettings(_CommonSettings):
 
 
 class NewPool(_CommonSettings):
+    """Fewer than three replicas need `accept_risk`."""
+
     name: shapes.Name
     replica_count: shapes.Count = 3
     copyset_count: shapes.Count | None = None
     failure_domain: Literal["", "zone", "server", "chunkserver"] = ""
     auto_grow: bool | None = None
+    accept_risk: bool = False
     locality: Literal["off", "zone", "host", "none"] | None = None
 
 

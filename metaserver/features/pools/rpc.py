@@ -29,6 +29,7 @@ from metaserver.features.pools.growth import advised_count, growth_of, neighbour
 from metaserver.features.pools.headroom import Headroom
 from metaserver.features.pools.locality import locality_of, require_locality
 from metaserver.features.pools.protection import (
+    check_enough_replicas,
     check_no_risk,
     check_replica_count,
     check_space,
@@ -99,6 +100,8 @@ class PoolCalls(Calls):
         )
         domain = failure_domain_of(request.failure_domain)
         locality = locality_of(request.locality)
+        if not request.accept_risk:
+            check_enough_replicas(unplaced.name, unplaced.replica_count)
         await self._prepare(unplaced.settings)
         await self._revoke_keys_if_missing(unplaced.name)  # A deletion may have left some.
         pool = await self._pools.create(unplaced, request.copyset_count, domain, locality)

@@ -8,7 +8,7 @@ from typing import Any
 
 from curve_py import clock
 from curve_py.access.key import Role
-from curve_py.errors import ConflictError, NotFoundError
+from curve_py.errors import ConflictError, InvalidError, NotFoundError
 from curve_py.proto import share_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
 from metaserver.api.conditions import as_own_node, assigned
@@ -138,6 +138,8 @@ class ShareCalls(Calls):
             sets_address=request.HasField("floating_address"),
             floating_address=self._floating_address(request.floating_address),
         )
+        if both := set(command.allow).intersection(command.disallow):
+            raise InvalidError(f"{min(both)} is both allowed and disallowed.", "Do one.")
         share = _find(await self._replicator.read_barrier(), "", request.volume_id)
         await self._shares.check_new_address(share, command.floating_address)
         await self._meta.change(command)

@@ -37,6 +37,7 @@ from metaserver.features.snapshots.layer_orders import LayerOrders
 from metaserver.features.snapshots.records import COPY_HOLDER, Schedule
 from metaserver.features.snapshots.retention_changes import can_remember, deletions_by, ended_backup
 from metaserver.features.snapshots.taking import VolumeSnapshots
+from metaserver.features.volumes.commands.labelling import check_first_labels
 from metaserver.features.volumes.records import Volume, facts_of
 from metaserver.service.acting_key import own_pool
 from metaserver.service.passes import in_slices
@@ -58,6 +59,7 @@ class SnapshotCalls(Calls):
         request_id = request_id_of(request.header)
         for new in request.snapshots:
             check_reference(new.volume_name, new.volume_id)
+            check_first_labels(new.name, request.labels, of_snapshot=True)
         wanted = BeginSnapshots(
             attempt=0,
             at_ms=0,

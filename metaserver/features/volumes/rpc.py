@@ -25,7 +25,7 @@ from metaserver.domain.reach import reached_copysets
 from metaserver.domain.snapshot_index import By, common_ids, ids_after
 from metaserver.domain.touches import NEW_VOLUME, VOLUME
 from metaserver.domain.volume_sizes import asked_size, older_holder
-from metaserver.features.volumes.commands.labelling import LabelVolume
+from metaserver.features.volumes.commands.labelling import LabelVolume, check_first_labels
 from metaserver.features.volumes.commands.lifecycle import (
     CreateVolume,
     DeleteVolume,
@@ -77,6 +77,7 @@ class VolumeCalls(Calls):
 
     @rpc(to(*PROVISIONERS, when=safe_remotes), NEW_VOLUME)
     async def CreateVolume(self, request: pb.CreateVolumeRequest, _: Any) -> pb.Volume:
+        check_first_labels(request.name, request.labels, encrypted=request.encrypted)
         command = create_volume_command(request, request_id_of(request.header))
         sector_bytes = await usable_sector_bytes(self._meta, request.sector_bytes)
         size_bytes = asked_size(self._state, request, sector_bytes)
@@ -172,6 +173,8 @@ class VolumeCalls(Calls):
         request_id = request_id_of(request.header)
         await self._volume_of(request)  # a mistyped name must not raise the version of the log
         put, remove = tuple(sorted(request.labels.items())), tuple(request.remove)
+        if both := request.labels.keys() & remove:
+            raise InvalidError(f"The label {min(both)!r:.80} is both set and removed.", "Do one.")
         return await self._change_volume(
             LabelVolume(request_id, request.name, request.volume_id, put, remove)
         )

@@ -46,7 +46,7 @@ def test_a_store_is_taken_back_grows_and_leaves(second, other, tmp_path):
     [listed] = other.curve("disk", "list")["disks"]
     assert (listed["store_id"], listed["path"]) == (store["store_id"], str(disk))
     assert other.curve("disk", "show", "chunkserver-1")["disk"]["store_id"] == store["store_id"]
-    second.curve("pool", "create", "--replicas", "1", "--copysets", "2")
+    second.curve("pool", "create", "--replicas", "1", "--accept-risk", "--copysets", "2")
     with connect(second) as cluster:
         cluster.volumes().create("data", "64MiB")
         with cluster.volumes().open("data") as volume:

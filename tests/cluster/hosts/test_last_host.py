@@ -23,7 +23,9 @@ def test_stalled_io_fails_only_in_a_shutdown(hosts):
     for name, text in UNITS.items():
         (path := host.root / "etc/systemd/system" / name).parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text + "\n")
-    host.run(f"curve init --disk {host.disks[0]} && curve pool create default --replicas 1")
+    host.run(
+        f"curve init --disk {host.disks[0]} && curve pool create default --replicas 1 --accept-risk"
+    )
     host.run("echo stop_seconds = 1 >>/etc/curve/agent.toml && systemctl restart curve-agent")
     host.run("curve volume create busy 16MiB && curve volume create idle 16MiB")
     eventually(lambda: host.run("curve volume attach busy --persist || true"))

@@ -48,7 +48,7 @@ def test_one_command_for_each_metaserver_and_one_for_the_restore(machines, tmp_p
     two.set_up("join", token, "--disk", two.disk, "--size", "64MiB")
     wait_for_voters(one, 2)
     one.wait_for_stores(2)
-    one.curve("pool", "create", "--replicas", "2", "--copysets", "2")
+    one.curve("pool", "create", "--replicas", "2", "--accept-risk", "--copysets", "2")
     with Cluster.connect(metaservers=[f"{one.address}:7101"], secret=one.layout.secret_file) as c:
         c.volumes().create("data", "1MiB")
         with c.volumes().open("data") as volume:

@@ -206,8 +206,9 @@ def apt_install(host, deb):
     host.run(f"{APT} install /var/lib/curve.deb")
 
 
-def serve_alone(host):
-    host.run(f"curve init --disk {host.disks[0]} && curve pool create default --replicas 1")
+def serve_alone(host, consent="--accept-risk"):
+    host.run(f"curve init --disk {host.disks[0]}")
+    host.run(f"curve pool create default --replicas 1 {consent}")
     host.run("curve volume create data 64MiB")
     host.run("device=$(curve volume attach data) && mkfs.ext4 -q $device && mount $device /srv")
     return host.spawn(WRITER)
@@ -218,7 +219,7 @@ def serve_alone(host):
 )
 def test_the_package_follows_that_of_0_4_0_and_needs_no_python(debian, number, dist, old_debs):
     apt_install(debian, *old_debs.glob(f"*debian{number}*.deb"))
-    writer = serve_alone(debian)
+    writer = serve_alone(debian, consent="")  # that release knows no such option
     apt_install(debian, *dist.glob("*.deb"))
     assert json.loads(debian.run("curve upgrade --json"))["restarted"]
     finish(writer)

@@ -17,7 +17,8 @@ CONNECT = f"python -c 'import socket; socket.socket(socket.AF_UNIX).connect(\"{S
 def test_systemd_restarts_an_export_which_refuses_its_guest_once_it_is_lost(host):
     host.run("id libvirt-qemu || useradd --system libvirt-qemu")
     host.run("mkdir /var/lib/disk && curve init --disk /var/lib/disk --size 256MiB")
-    host.run("curve pool create one --replicas 1 && curve volume create vm 16MiB --pool one")
+    host.run("curve pool create one --replicas 1 --accept-risk")
+    host.run("curve volume create vm 16MiB --pool one")
     host.curve(EXPORT)
     said = host.curve(f"{EXPORT} --persist")
     unit = said["unit"]

@@ -157,7 +157,7 @@ def test_a_cluster_changes_its_shape_under_verified_io(hosts):
     one, two, three, four = hosts
     token = one.curve(f"init --disk-class ssd --disk {one.disks[0]}")["token"]
     join = f"join {token} --disk-class ssd"
-    one.curve("pool create --replicas 1 --copysets 8")
+    one.curve("pool create --replicas 1 --accept-risk --copysets 8")
     one.curve("volume create data 256MiB --stripe-count 16")
     client = one.spawn(VERIFIED_IO)
     assert client.stdout.readline() == "attached\n", client.communicate()
@@ -269,7 +269,7 @@ def test_the_guides_set_up_gateways_share_servers_and_workers(hosts, request):
         request.addfinalizer(lambda host=host, stop=stop: host.spawn(stop).communicate())
     token = one.curve(f"init --disk-class ssd --disk {one.disks[0]}")["token"]
     two.curve(f"join {token} --no-metaserver --disk-class ssd --disk {two.disks[0]}")
-    one.curve("pool create --replicas 1 --copysets 2")
+    one.curve("pool create --replicas 1 --accept-risk --copysets 2")
 
     set_up_gateways(one, two, card)
     set_up_shares_and_workers(one, two, node)

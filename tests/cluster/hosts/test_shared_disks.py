@@ -82,7 +82,7 @@ def test_stores_share_a_disk_and_never_a_copyset(second, other, new_disk, tmp_pa
     assert len({store["shared_disk"] for store in stores} - {""}) == 1
     settings = tomllib.loads(other.layout.settings_file("chunkserver-2").read_text())
     assert (settings["wal_device"], settings["data_device"]) == (f"{disk}p3", f"{disk}p4")
-    assert "different disks" in second.refusal("pool", "create", "--replicas", "2")
+    assert "different disks" in second.refusal("pool", "create", "--replicas", "2", "--accept-risk")
     first_ids = store_ids(other)
 
     # A reinstalled host takes both stores back, and the last one grows with the disk.
@@ -98,7 +98,7 @@ def test_stores_share_a_disk_and_never_a_copyset(second, other, new_disk, tmp_pa
     assert growth["service"] == "chunkserver-2"
     assert growth["to_bytes"] > growth["from_bytes"] + (250 << 20)
 
-    second.curve("pool", "create", "--replicas", "1", "--copysets", "2")
+    second.curve("pool", "create", "--replicas", "1", "--accept-risk", "--copysets", "2")
     address, secret = f"{second.address}:7101", second.layout.secret_file
     with Cluster.connect(metaservers=[address], secret=secret) as cluster:
         cluster.volumes().create("data", "64MiB")

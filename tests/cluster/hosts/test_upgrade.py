@@ -51,7 +51,7 @@ def test_only_the_services_with_a_replaced_library_restart_and_io_goes_on(hosts)
 
 def test_exports_restart_one_at_a_time_and_only_if_their_guests_keep_their_disks(host):
     host.run("mkdir /var/lib/disk && curve init --disk /var/lib/disk --size 256MiB")
-    host.run("curve pool create default --replicas 1")
+    host.run("curve pool create default --replicas 1 --accept-risk")
     volumes = ("lost", "moving", "stopped", "vm-1", "vm-2")
     lost, moving, stopped, first, second = (export(host, volume) for volume in volumes)
     [taken] = host.curve("volume show lost")["exports"]

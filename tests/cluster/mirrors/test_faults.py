@@ -167,7 +167,7 @@ def test_a_limited_key_has_only_its_own_mirrors_and_they_stop_with_it(sites, min
     a, b = sites
     url = minio.url(minio.new_bucket())
     set_up(a, b, url, {"v": "1MiB"})
-    a.curve("pool", "create", "tenant", "--replicas", "1", "--copysets", "1")
+    a.curve("pool", "create", "tenant", "--replicas", "1", "--accept-risk", "--copysets", "1")
     a.client.keys().create("tenant", "provisioner", tmp_path / "key", pool="tenant")
     with Cluster.connect(a.directory, secret=tmp_path / "key") as tenant:
         mirrors = tenant.mirrors()

@@ -153,7 +153,7 @@ def test_the_current_disks_return_and_only_misled_clients_are_fenced(machines, c
 def test_a_pool_of_two_goes_on_by_itself_if_a_revert_takes_a_replica_away(machines, cluster):
     name = machines.description.chunkservers[0].name
     snapshot_with_witness(machines, cluster, [name])
-    cluster.create_pool("pair", copyset_count=4, replica_count=2)
+    cluster.create_pool("pair", copyset_count=4, replica_count=2, accept_risk=True)
     cluster.volumes().create("paired", 512 * MIB, pool="pair", stripe_count=32)
     offsets = range(0, 512 * MIB, 16 * MIB)
     with cluster.volumes().open("paired") as volume:

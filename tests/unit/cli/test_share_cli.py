@@ -95,7 +95,9 @@ async def test_bad_input_changes_nothing(shell):
 
 
 async def test_only_the_json_list_has_the_request_of_the_csi_driver(shell):
-    await shell.run("volume create disk 1GiB --label csi.request=raw --label team=web")
+    await shell.run(
+        "volume create disk 1GiB --label csi.name=disk,csi.request=raw --label team=web"
+    )
     table = await shell.run("volume list --wide")
     assert "team=web" in table
     assert "csi.request" not in table

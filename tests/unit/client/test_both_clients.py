@@ -124,7 +124,9 @@ async def test_the_calls_of_shares(either):
 async def test_the_calls_of_a_cluster(either):
     client, call = either
     assert client.secret == SECRET
-    pool = await call(client.create_pool, "small", replica_count=1, copyset_count=2)
+    pool = await call(
+        client.create_pool, "small", replica_count=1, copyset_count=2, accept_risk=True
+    )
     assert (pool.replica_count, pool.copyset_count) == (1, 2)
     with pytest.raises(InvalidError, match="replicas is 1 or more"):
         await call(client.create_pool, "none", replica_count=0)

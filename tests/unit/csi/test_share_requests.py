@@ -84,6 +84,20 @@ def test_the_share_of_a_class_of_directories_gets_the_parameters_of_the_class():
     assert (context["autoGrowLimit"], context["trimInterval"]) == (str(1 << 30), "3600s")
 
 
+@pytest.mark.parametrize(
+    "idle",
+    [{"fsType": "ext4"}, {"mkfsOptions": "-L a"}, {"sectorSize": "512"}, {"transport": "nvme-tcp"}],
+)
+def test_a_parameter_that_no_claim_of_its_class_obeys_is_refused(idle):
+    assert "has no effect" in refusal(lambda: parsed(mount(), share="homes", **idle))
+    assert parsed(mount(), **idle).is_share  # the class's other claims obey it
+
+
+def test_a_stripe_unit_needs_a_stripe_count():
+    assert "has no effect" in refusal(lambda: parsed(mount(), stripeUnit="1Mi"))
+    assert parsed(mount(), stripeUnit="1Mi", stripeCount="2").parameters.stripe_count == 2
+
+
 def test_the_labels_of_the_longest_claim_fit_a_directory():
     modes = (Mode.SINGLE_NODE_MULTI_WRITER, Mode.MULTI_NODE_READER_ONLY)
     claim = {"csi.storage.k8s.io/pvc/namespace": "n" * 63, "csi.storage.k8s.io/pvc/name": "c" * 253}

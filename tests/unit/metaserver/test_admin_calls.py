@@ -31,7 +31,7 @@ async def test_disk_classes_enter_the_log_only_after_the_upgrade(upgrade, cluste
         return {c.disk_class for c in stores if c.incarnation} == {"ssd", "hdd"}
 
     await eventually_async(are_up)
-    pool = {"copyset_count": 2, "settings": {"disk_class": "ssd"}}
+    pool = {"copyset_count": 2, "accept_risk": True, "settings": {"disk_class": "ssd"}}
     with pytest.raises(ConflictError, match="recent version"):
         await call(cluster, "CreatePool", replica_count=1, **pool)
     assert not any(b"disk_class" in entry for _, entry in cluster.group.log)

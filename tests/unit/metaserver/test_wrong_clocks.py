@@ -60,7 +60,13 @@ class Hosts(Cluster):
             self.start_chunkserver(self.stores[-1])
         await asyncio.sleep(5)
         settings = {"trash_seconds": 7 * DAY}
-        await self.ask("CreatePool", copyset_count=2, replica_count=machines, settings=settings)
+        await self.ask(
+            "CreatePool",
+            copyset_count=2,
+            replica_count=machines,
+            settings=settings,
+            accept_risk=True,
+        )
         await asyncio.sleep(5)
         await self.create("v")
 

@@ -41,7 +41,7 @@ def test_volumes_of_fstab_outlast_restarts_and_a_reboot(start, disk, tmp_path):
     )  # fmt: skip
     host.wait_for_boot()
     host.run("curve init --address 127.0.0.1 --disk /dev/vdb")
-    host.run("curve pool create --replicas 1 --copysets 4 && modprobe nbd max_part=0")
+    host.run("curve pool create --replicas 1 --accept-risk --copysets 4 && modprobe nbd max_part=0")
     host.run("curve volume create plain 64MiB && curve volume create parts 64MiB --sector-size 512")
     host.run("mkfs.ext4 -q $(curve volume attach plain --persist) && mkdir /srv/plain /srv/part")
     attach = "curve volume attach parts --persist --partitions --device-type nbd"

@@ -15,7 +15,7 @@ from metaserver.domain import fates
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import joined, prefixed
 from metaserver.domain.export_fencing import end_export, store_export
-from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_6, since
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME_ID, Touches
@@ -74,6 +74,7 @@ def create_export(state: MetaState, command: CreateExport) -> Done:
     return Done(changed=True)
 
 
+@since(LOG_0_6, "keeps_omitted")
 @since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class UpdateExport(Command[Done]):
@@ -84,6 +85,7 @@ class UpdateExport(Command[Done]):
     sets_any_host: bool = False
     any_host: bool = False
     gateways: tuple[str, ...] = ()  # empty: they stay
+    keeps_omitted: bool = False  # False: each of `allow` replaces the entry with its NQN
 
 
 def _changes(command: UpdateExport) -> str:
@@ -118,11 +120,31 @@ def update_export(state: MetaState, command: UpdateExport) -> Done:
             f"{min(unknown)} is not a host of the export of '{volume.name}'.",
             f"See: curve gateway show {volume.name}",
         )
-    hosts = _checked(host for host in (*export.hosts, *command.allow) if host.nqn not in gone)
+    allow = with_omitted(export, command.allow) if command.keeps_omitted else command.allow
+    hosts = _checked(host for host in (*export.hosts, *allow) if host.nqn not in gone)
     if command.gateways:
         export = gateways.pinned(state, export, command.gateways)
     store_export(state, replace(export, hosts=hosts, any_host=any_host))
     return Done(changed=True)
+
+
+def with_omitted(export: Export, allow: Iterable[ExportHost]) -> tuple[ExportHost, ...]:
+    """The hosts that the export admits already keep their keys, unless they get new ones, and stay
+    read-only. Raises RefusedError.
+    """
+    known, hosts = {host.nqn: host for host in export.hosts}, []
+    for new in allow:
+        old = known.get(new.nqn, new)
+        key, own = new.key or old.key, new.controller_key or old.controller_key
+        if own and own == key:
+            raise RefusedError(
+                Reason.INVALID,
+                f"The new key of {new.nqn} is its controller's key, which NVMe forbids.",
+                "Create another one with `nvme gen-dhchap-key`.",
+            )
+        read_only = new.read_only or old.read_only
+        hosts.append(replace(new, key=key, controller_key=own, read_only=read_only))
+    return tuple(hosts)
 
 
 @since(LOG_0_2)

@@ -125,7 +125,7 @@ class Story:
         """Each pool gets a volume with stripes on all its stores, so that each fault hits it."""
         for count in self.plot.replica_counts[1:]:
             info = world.client.create_pool(
-                f"r{count}", replica_count=count, copyset_count=COPYSETS
+                f"r{count}", replica_count=count, copyset_count=COPYSETS, accept_risk=True
             )
             world.pools.append(Pool(info.pool_id, info.name, COPYSETS, replica_count=count))
         stripes = {"stripe_unit_bytes": BLOCK, "stripe_count": MIB // BLOCK}

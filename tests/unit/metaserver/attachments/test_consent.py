@@ -31,7 +31,7 @@ async def holders(cluster):
 
 async def create(cluster, labels=None):
     await cluster.ready()
-    request = pb.CreateVolumeRequest(name="v", size_bytes=1 << 20, labels=labels)
+    request = pb.CreateVolumeRequest(name="v", size_bytes=1 << 20, labels=labels, encrypted=True)
     return await cluster.call("CreateVolume", request)
 
 

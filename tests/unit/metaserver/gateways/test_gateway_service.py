@@ -9,6 +9,7 @@ import os
 import zlib
 
 import pytest
+from harness.clients.nvme_host import new_key
 from harness.virtual.clock import advance
 from harness.wait import eventually_async
 
@@ -19,6 +20,7 @@ from curve_py.proto import meta_pb2
 from curve_py.proto.health_pb2 import GetHealthRequest
 from metaserver.adapters import log_version
 from metaserver.features.gateways import convert as convert_gateways
+from metaserver.features.gateways import rpc as gateway_rpc
 from metaserver.features.gateways.commands.gateways import Trouble
 from metaserver.features.gateways.heartbeats import LOST_SECONDS, GatewayHeartbeats
 from metaserver.features.gateways.records import Export, ExportHost, ExportPath
@@ -237,6 +239,33 @@ async def test_the_verbs(bed, tmp_path, caplog):
     assert await run(f"gateway disallow v {HOST}") == f"{HOST} has lost its access to 'v'.\n"
     assert await run("gateway unexport v") == "Volume 'v' is no longer exported on gateways.\n"
     await eventually_async(lambda: not any(each.exports for each in played))
+
+
+@pytest.mark.parametrize("is_upgraded", [False, True])
+async def test_a_repeated_allow_keeps_what_it_omits(bed, is_upgraded, monkeypatch):
+    async def entry():
+        (host,) = (await bed.gateways.get("v")).hosts
+        return host.has_key, host.has_controller_key, host.read_only
+
+    if not is_upgraded:  # the leader then completes the entries itself
+        monkeypatch.setattr(gateway_rpc, "LOG_0_6", 2**31)
+    await bed.start("a")
+    await bed.gateways.export("v", hosts=[HOST])
+    own = new_key()
+    hosts = NvmeHost(HOST, KEY, own), NvmeHost(HOST, read_only=True), HOST
+    await asyncio.gather(*(bed.gateways.update("v", allow=[each]) for each in hosts))
+    await bed.curve.run(f"gateway allow v {HOST}")
+    await bed.gateways.update("v", allow=[NvmeHost(HOST, new_key())])
+    for words, change in (
+        ("NVMe forbids", {"allow": [NvmeHost(HOST, own)]}),
+        ("different rights", {"allow": hosts}),
+        ("both allowed and disallowed", {"allow": [HOST], "disallow": [HOST]}),
+    ):
+        with pytest.raises(errors.InvalidError, match=words):
+            await bed.gateways.update("v", **change)
+    assert await entry() == (True, True, True)
+    await bed.curve.run(f"gateway allow v {HOST} --replace")
+    assert await entry() == (False, False, False)
 
 
 async def test_refusals_name_the_cause(bed):
