@@ -37,7 +37,7 @@ class PolicyTrouble(_message.Message):
     def __init__(self, policy: _Optional[str] = ..., kind: _Optional[str] = ..., volume_count: _Optional[int] = ..., volumes: _Optional[_Iterable[str]] = ..., reason: _Optional[str] = ..., owner: _Optional[str] = ..., awaits_resume: _Optional[bool] = ...) -> None: ...
 
 class Policy(_message.Message):
-    __slots__ = ("name", "selector", "cron", "time_zone", "every_seconds", "keep", "backup", "verify_every_seconds", "owner", "key_pool", "paused", "managed_by", "next_at_ms", "ran_at_ms", "volume_count", "troubles", "paused_by_user", "deletions")
+    __slots__ = ("name", "selector", "cron", "time_zone", "every_seconds", "keep", "backup", "verify_every_seconds", "owner", "key_pool", "paused", "managed_by", "next_at_ms", "ran_at_ms", "volume_count", "troubles", "paused_by_user", "deletions", "revision")
     NAME_FIELD_NUMBER: _ClassVar[int]
     SELECTOR_FIELD_NUMBER: _ClassVar[int]
     CRON_FIELD_NUMBER: _ClassVar[int]
@@ -56,6 +56,7 @@ class Policy(_message.Message):
     TROUBLES_FIELD_NUMBER: _ClassVar[int]
     PAUSED_BY_USER_FIELD_NUMBER: _ClassVar[int]
     DELETIONS_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
     name: str
     selector: PolicySelector
     cron: str
@@ -74,10 +75,11 @@ class Policy(_message.Message):
     troubles: _containers.RepeatedCompositeFieldContainer[PolicyTrouble]
     paused_by_user: bool
     deletions: _transfer_pb2.Deletions
-    def __init__(self, name: _Optional[str] = ..., selector: _Optional[_Union[PolicySelector, _Mapping]] = ..., cron: _Optional[str] = ..., time_zone: _Optional[str] = ..., every_seconds: _Optional[int] = ..., keep: _Optional[int] = ..., backup: _Optional[_Union[_transfer_pb2.BackupTarget, _Mapping]] = ..., verify_every_seconds: _Optional[int] = ..., owner: _Optional[str] = ..., key_pool: _Optional[str] = ..., paused: _Optional[bool] = ..., managed_by: _Optional[str] = ..., next_at_ms: _Optional[int] = ..., ran_at_ms: _Optional[int] = ..., volume_count: _Optional[int] = ..., troubles: _Optional[_Iterable[_Union[PolicyTrouble, _Mapping]]] = ..., paused_by_user: _Optional[bool] = ..., deletions: _Optional[_Union[_transfer_pb2.Deletions, _Mapping]] = ...) -> None: ...
+    revision: int
+    def __init__(self, name: _Optional[str] = ..., selector: _Optional[_Union[PolicySelector, _Mapping]] = ..., cron: _Optional[str] = ..., time_zone: _Optional[str] = ..., every_seconds: _Optional[int] = ..., keep: _Optional[int] = ..., backup: _Optional[_Union[_transfer_pb2.BackupTarget, _Mapping]] = ..., verify_every_seconds: _Optional[int] = ..., owner: _Optional[str] = ..., key_pool: _Optional[str] = ..., paused: _Optional[bool] = ..., managed_by: _Optional[str] = ..., next_at_ms: _Optional[int] = ..., ran_at_ms: _Optional[int] = ..., volume_count: _Optional[int] = ..., troubles: _Optional[_Iterable[_Union[PolicyTrouble, _Mapping]]] = ..., paused_by_user: _Optional[bool] = ..., deletions: _Optional[_Union[_transfer_pb2.Deletions, _Mapping]] = ..., revision: _Optional[int] = ...) -> None: ...
 
 class SetPolicyRequest(_message.Message):
-    __slots__ = ("header", "name", "exists", "selector", "cron", "every_seconds", "time_zone", "keep", "backup", "keep_backups", "bytes_per_second", "verify_every_seconds", "no_backup", "no_encryption", "managed_by")
+    __slots__ = ("header", "name", "exists", "selector", "cron", "every_seconds", "time_zone", "keep", "backup", "keep_backups", "bytes_per_second", "verify_every_seconds", "no_backup", "no_encryption", "managed_by", "refuse_deletions")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     EXISTS_FIELD_NUMBER: _ClassVar[int]
@@ -93,6 +95,7 @@ class SetPolicyRequest(_message.Message):
     NO_BACKUP_FIELD_NUMBER: _ClassVar[int]
     NO_ENCRYPTION_FIELD_NUMBER: _ClassVar[int]
     MANAGED_BY_FIELD_NUMBER: _ClassVar[int]
+    REFUSE_DELETIONS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     exists: bool
@@ -108,7 +111,8 @@ class SetPolicyRequest(_message.Message):
     no_backup: bool
     no_encryption: bool
     managed_by: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., exists: _Optional[bool] = ..., selector: _Optional[_Union[PolicySelector, _Mapping]] = ..., cron: _Optional[str] = ..., every_seconds: _Optional[int] = ..., time_zone: _Optional[str] = ..., keep: _Optional[int] = ..., backup: _Optional[_Union[_transfer_pb2.BackupTarget, _Mapping]] = ..., keep_backups: _Optional[int] = ..., bytes_per_second: _Optional[int] = ..., verify_every_seconds: _Optional[int] = ..., no_backup: _Optional[bool] = ..., no_encryption: _Optional[bool] = ..., managed_by: _Optional[str] = ...) -> None: ...
+    refuse_deletions: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., exists: _Optional[bool] = ..., selector: _Optional[_Union[PolicySelector, _Mapping]] = ..., cron: _Optional[str] = ..., every_seconds: _Optional[int] = ..., time_zone: _Optional[str] = ..., keep: _Optional[int] = ..., backup: _Optional[_Union[_transfer_pb2.BackupTarget, _Mapping]] = ..., keep_backups: _Optional[int] = ..., bytes_per_second: _Optional[int] = ..., verify_every_seconds: _Optional[int] = ..., no_backup: _Optional[bool] = ..., no_encryption: _Optional[bool] = ..., managed_by: _Optional[str] = ..., refuse_deletions: _Optional[bool] = ...) -> None: ...
 
 class PolicyRequest(_message.Message):
     __slots__ = ("header", "name")

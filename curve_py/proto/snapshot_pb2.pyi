@@ -208,7 +208,7 @@ class FlattenVolumeRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ...) -> None: ...
 
 class UpdateSchedulesRequest(_message.Message):
-    __slots__ = ("header", "name", "volume_id", "set", "remove", "no_backup", "no_encryption", "keeps_rate")
+    __slots__ = ("header", "name", "volume_id", "set", "remove", "no_backup", "no_encryption", "keeps_rate", "only_new", "refuse_deletions")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
@@ -217,6 +217,8 @@ class UpdateSchedulesRequest(_message.Message):
     NO_BACKUP_FIELD_NUMBER: _ClassVar[int]
     NO_ENCRYPTION_FIELD_NUMBER: _ClassVar[int]
     KEEPS_RATE_FIELD_NUMBER: _ClassVar[int]
+    ONLY_NEW_FIELD_NUMBER: _ClassVar[int]
+    REFUSE_DELETIONS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     volume_id: int
@@ -225,7 +227,9 @@ class UpdateSchedulesRequest(_message.Message):
     no_backup: bool
     no_encryption: bool
     keeps_rate: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., set: _Optional[_Iterable[_Union[SnapshotSchedule, _Mapping]]] = ..., remove: _Optional[_Iterable[str]] = ..., no_backup: _Optional[bool] = ..., no_encryption: _Optional[bool] = ..., keeps_rate: _Optional[bool] = ...) -> None: ...
+    only_new: bool
+    refuse_deletions: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., set: _Optional[_Iterable[_Union[SnapshotSchedule, _Mapping]]] = ..., remove: _Optional[_Iterable[str]] = ..., no_backup: _Optional[bool] = ..., no_encryption: _Optional[bool] = ..., keeps_rate: _Optional[bool] = ..., only_new: _Optional[bool] = ..., refuse_deletions: _Optional[bool] = ...) -> None: ...
 
 class FailedSchedule(_message.Message):
     __slots__ = ("volume_name", "schedule")

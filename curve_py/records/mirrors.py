@@ -46,6 +46,7 @@ class MirrorInfo:
     missing: tuple[str, ...] = ()  # what a promotion would lack, each with its remedy
     former: tuple[str, ...] = ()  # volumes that were members; empty in a list of mirrors
     peer_round: int = 0  # the other side's newest round, as far as it is known
+    mirror_id: str = ""  # the same in both clusters
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,4 +90,5 @@ def mirror_info(message: pb.Mirror) -> MirrorInfo:
         missing=tuple(f"{each.problem} {each.remedy}" for each in message.gaps),
         former=tuple(message.former),
         peer_round=message.peer_round,
+        mirror_id=message.mirror_id,
     )

@@ -47,6 +47,7 @@ class PolicyInfo:
     troubles: tuple[PolicyTrouble, ...]
     paused_by_user: bool = False
     deletions: Deletions | None = None  # only in the answer to a change
+    revision: int = 0  # rises with each change of its settings
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,6 +106,7 @@ def policy_info(message: pb.Policy) -> PolicyInfo:
         troubles=tuple(map(policy_trouble, message.troubles)),
         paused_by_user=message.paused_by_user,
         deletions=deletions(message.deletions),
+        revision=message.revision,
     )
 
 

@@ -1,6 +1,7 @@
 """Routine work in the dashboard, with keys of several roles, against a real cluster."""
 
 import contextlib
+import itertools
 import os
 import re
 import shutil
@@ -22,6 +23,7 @@ from harness.clients.browser import (
 from harness.image_server import ImageServer, write_raw
 from harness.keyed_cluster import keyed_cluster
 from harness.mirror_sites import Site, sync
+from harness.wait import eventually
 from playwright.sync_api import expect
 
 from curve_py.backup.catalog import BackupCatalog
@@ -173,10 +175,133 @@ def test_an_action_on_several_volumes_names_and_retries_its_failures(page, clust
     volumes.create("many-c", 2 * MIB)
     with volumes.open("many-a"):
         submit(page, "3 volumes")
-        expect(refusal(page).locator("li")).to_contain_text(["attached", "has taken this name"])
+        expect(refusal(page).locator("li")).to_contain_text(["attached", "has taken the name"])
     button(page, "Close").click()
     expect(page.get_by_label("Selected volumes")).to_contain_text("2 selected")
     expect(page.locator("tbody a")).to_have_text(["many-a", "many-d", "many-c"])
+
+
+def test_no_form_takes_protection_away_unasked(page, cluster, tmp_path):
+    root = cluster.root
+    root.volumes().create("kept", MIB, labels={"plan": "kept"})
+    root.snapshots().schedule("kept", "1d", 5, backup_to=tmp_path.as_uri(), keep_backups=30)
+    (before,) = root.snapshots().schedules("kept")
+    open_volume(page, "kept")
+    button(page, "Add schedule").click()
+    send(page, {"Interval": "24h", "Snapshots to keep": "2"})
+    expect(refusal(page)).to_contain_text("has a schedule '1d' already")
+    assert root.snapshots().schedules("kept") == (before,)
+    send(page, {"Interval": "10s", "Snapshots to keep": "9"})
+    expect(row(page, "Every 10s")).to_be_visible()
+
+    def lower(action, schedule, keep_of):
+        eventually(lambda: sum(e.schedule == schedule for e in root.snapshots().list("kept")) > 1)
+        button(page, action).click()
+        send(page, {"Snapshots to keep": "2"})
+        expect(refusal(page)).to_contain_text("The next run will delete")
+        page.get_by_label("Accept the loss").check()
+        send(page, {"Snapshots to keep": "1"})  # the consent was for another number
+        expect(page.get_by_label("Accept the loss")).not_to_be_checked()
+        assert keep_of() == 9
+        page.get_by_label("Accept the loss").check()
+        send(page, {})
+        expect(page.locator("dialog")).to_have_count(0)
+        assert keep_of() == 1
+
+    root.policies().put("often", labels="plan=kept", every="10s", keep=9)
+    lower("Change 10s", "10s", lambda: root.snapshots().schedules("kept")[0].keep)
+    follow(page, "Protection")
+    lower("Change often", "policy:often", lambda: root.policies().get("often").keep)
+
+    expect(row(page, "often").first).to_contain_text("1 snapshot,")
+    button(page, "Change often").click()
+    root.policies().put("often", backup_to=tmp_path.as_uri())
+    send(page, {"Snapshots to keep": "3"})  # the form still says that it has no backups
+    expect(refusal(page)).to_contain_text("changed or replaced meanwhile")
+    assert root.policies().get("often").backup
+    root.policies().delete("often")
+    root.snapshots().unschedule("kept", ["10s", "1d"])
+
+
+def test_no_form_acts_on_another_volume_that_has_taken_the_name(page, cluster, tmp_path):
+    root, serial = cluster.root, itertools.count()
+
+    def create():
+        root.volumes().create("moving", MIB)
+        root.snapshots().schedule("moving", "1d", 5)
+        root.snapshots().create("moving@s")
+        return root.volumes().get("moving"), root.snapshots().get("moving@s").snapshot_id
+
+    def typed(name):
+        return {f"Type “{name}” to confirm": name}
+
+    target = {"Repository": "Enter a URL…", "URL": tmp_path.as_uri()}
+    create()
+    open_volume(page, "moving")
+    for action, fields in {
+        "Delete": typed("moving"),
+        "Resize": {"New size": "+1MiB"},
+        "I/O limits": {"IOPS": "100"},
+        "Label": {"Key": "a"},
+        "Snapshot": {},
+        "Back up": target,
+        "Clone": {"Name of the clone": "wrong"},
+        "Add schedule": {"Interval": "2d", "Snapshots to keep": "1"},
+        "Change 1d": {"Snapshots to keep": "1"},
+        "Remove 1d": {},
+        "Delete moving@s": typed("moving@s"),
+        "Roll back moving@s": typed("moving"),
+        "Clone moving@s": {"Name of the clone": "wrong"},
+        "Back up moving@s": target,
+    }.items():
+        button(page, action).click()
+        root.volumes().rename("moving", f"moved-{next(serial)}")
+        volume, snapshot_id = create()
+        send(page, fields)
+        expect(refusal(page)).to_contain_text("has taken the name 'moving")
+        button(page, "Cancel").click()
+        assert root.volumes().get("moving") == volume
+        assert [each.snapshot_id for each in root.snapshots().list("moving")] == [snapshot_id]
+
+
+def test_nor_on_another_pool_share_policy_or_repository(page, cluster, tmp_path):
+    root = cluster.root
+    share = {"name": "twin", "size_bytes": 512 * MIB}
+    for view, action, create, delete in (
+        (
+            "Pools",
+            "Delete twin",
+            lambda: root.create_pool("twin", copyset_count=1),
+            lambda: root.delete_pool("twin"),
+        ),
+        (
+            "Shares",
+            "Delete twin",
+            lambda: root.client.call("CreateShare", CreateShareRequest(**share)),
+            lambda: root.shares().delete("twin", skip_trash=True),
+        ),
+        (
+            "Protection",
+            "Delete twin",
+            lambda: root.policies().put("twin", labels="none", every="1d"),
+            lambda: root.policies().delete("twin"),
+        ),
+        (
+            "Backups",
+            "Remove twin",
+            lambda: root.repositories().create("twin", tmp_path.as_uri()),
+            lambda: root.repositories().delete("twin"),
+        ),
+    ):
+        create()
+        follow(page, view)
+        button(page, action).click()
+        delete()
+        create()
+        submit(page, "twin")
+        expect(refusal(page)).to_contain_text(re.compile("replaced meanwhile|has taken the name"))
+        button(page, "Cancel").click()
+        delete()  # it fails if the form has deleted the new one
 
 
 def test_an_image_is_imported_only_from_a_server(page, cluster, tmp_path):
@@ -239,6 +364,7 @@ def test_a_policy_backs_up_a_namespace_to_a_named_repository(page, cluster, tmp_
         "production",
     )
     assert policy.verify_every_seconds == 7 * 86400
+    expect(card(page, "Policies")).to_contain_text("30 backups")
     confirm(page, "Pause nightly", "Pause")
     expect(card(page, "Policies")).to_contain_text("paused")
     confirm(page, "Resume nightly", "Resume")

@@ -27,6 +27,9 @@ After = Annotated[int, Query(ge=0, lt=ID_END, description="`next` of the previou
 Filter = Annotated[str, Query(max_length=TEXT_CHARACTERS_MAX)]
 Force = Annotated[bool, Query(description="Delete it even while it is in use.")]
 SkipTrash = Annotated[bool, Query(description="Delete it for good, even if its pool has a trash.")]
+RefuseDeletions = Annotated[
+    bool, Field(description="Change nothing if the next run would delete more than usual.")
+]
 PathName = Annotated[str, Path(min_length=1, max_length=TEXT_CHARACTERS_MAX)]
 Name = Annotated[str, Field(min_length=1, max_length=TEXT_CHARACTERS_MAX)]
 Text = Annotated[str, Field(max_length=TEXT_CHARACTERS_MAX)]

@@ -1,5 +1,6 @@
-// Every request that the dashboard sends. Invariant: a request ends within its time limit, and
-// fails only with an ApiError.
+// Every request that the dashboard sends. Invariants: a request ends within its time limit, and
+// fails only with an ApiError. A change takes the record that the user saw and not just its name,
+// so that the server refuses it if the name has passed to another one.
 
 import { currentToken } from "./session.js";
 
@@ -77,6 +78,16 @@ async function all(path, field, query = {}, countMax = Infinity) {
 const pathOf = (name) =>
   `${name.includes("@") ? "snapshots" : "volumes"}/${encodeURIComponent(name)}`;
 
+/** @param {Answer} target A volume, a snapshot, or a member of a family. */
+const idOf = (target) => target.id ?? target.snapshot_id ?? target.volume_id;
+const only = (target, action = "") => `${pathOf(target.name)}${action}?id=${idOf(target)}`;
+
+/** Returns what `only` is for volumes. `field` tells the records of one name apart. */
+function same(collection, field, parameter = field) {
+  return (shown, action = "") =>
+    `${collection}/${encodeURIComponent(shown.name)}${action}?${parameter}=${shown[field]}`;
+}
+
 export const session = () => get("session");
 export const status = () => get("status");
 export const health = () => get("health");
@@ -116,18 +127,20 @@ export async function ratesOf(volumeIds) {
 
 export const createVolume = (name, size, pool) => post("volumes", { name, size, pool });
 export const importVolume = (body, s3) => post("volumes/import", body, s3);
-export const resize = (name, size) => post(`${pathOf(name)}/resize`, { size });
-export const createSnapshot = (name) => post("snapshots", { name });
-export const clone = (source, name) => post(`${pathOf(source)}/clone`, { name });
-export const remove = (name) => request("DELETE", pathOf(name));
-export const rollBack = (name) => post(`${pathOf(name)}/rollback`);
-export const setLabels = (name, labels) => request("PATCH", `${pathOf(name)}/labels`, { labels });
-export const setLimits = (name, limits) => request("PATCH", `${pathOf(name)}/qos`, limits);
-export const schedule = (name, body, s3) => post(`${pathOf(name)}/schedules`, body, s3);
-export const unschedule = (name, schedule) =>
-  request("DELETE", `${pathOf(name)}/schedules?${new URLSearchParams({ schedule })}`);
+export const resize = (volume, size) => post(only(volume, "/resize"), { size });
+export const createSnapshot = (volume, name) =>
+  post(`snapshots?id=${idOf(volume)}`, { name: `${volume.name}@${name}` });
+export const clone = (source, name) => post(only(source, "/clone"), { name });
+export const remove = (target) => request("DELETE", only(target));
+export const rollBack = (snapshot) => post(only(snapshot, "/rollback"));
+export const setLabels = (volume, labels) => request("PATCH", only(volume, "/labels"), { labels });
+export const setLimits = (volume, limits) => request("PATCH", only(volume, "/qos"), limits);
+export const schedule = (volume, body, s3) => post(only(volume, "/schedules"), body, s3);
+export const unschedule = (volume, schedule) =>
+  request("DELETE", `${only(volume, "/schedules")}&${new URLSearchParams({ schedule })}`);
 
-export const backUp = (snapshot, url, s3) => post("backups", { snapshot, url }, s3);
+export const backUp = (snapshot, url, s3) =>
+  post(`backups?id=${idOf(snapshot)}`, { snapshot: snapshot.name, url }, s3);
 export const restore = (backup, url, name, s3) =>
   post("backups/restore", { backup, url, name }, s3);
 export function deleteBackup(name, url, s3) {
@@ -139,37 +152,37 @@ export const retryTask = (id, s3) => post(`tasks/${id}/retry`, undefined, s3);
 export const undelete = (id, name) => post(`trash/${id}/restore`, { name });
 export const purge = (id) => request("DELETE", `trash/${id}`);
 
-const repositoryPath = (name) => `repositories/${encodeURIComponent(name)}`;
+const repositoryPath = same("repositories", "changed_at_ms");
 export const repositories = () => all("repositories", "repositories");
 export const createRepository = (body, s3) => post("repositories", body, s3);
-export const updateRepository = (name, body, s3) =>
-  request("PATCH", repositoryPath(name), body, { s3 });
-export const deleteRepository = (name) => request("DELETE", repositoryPath(name));
+export const updateRepository = (old, body, s3) =>
+  request("PATCH", repositoryPath(old), body, { s3 });
+export const deleteRepository = (repository) => request("DELETE", repositoryPath(repository));
 
-const policyPath = (name) => `policies/${encodeURIComponent(name)}`;
+const policyPath = same("policies", "revision");
 export const policies = () => all("policies", "policies");
 export const createPolicy = (body, s3) => post("policies", body, s3);
-export const updatePolicy = (name, body, s3) => request("PATCH", policyPath(name), body, { s3 });
-export const runPolicy = (name) => post(`${policyPath(name)}/run`);
-export const pausePolicy = (name) => post(`${policyPath(name)}/pause`);
-export const resumePolicy = (name) => post(`${policyPath(name)}/resume`);
-export const deletePolicy = (name) => request("DELETE", policyPath(name));
+export const updatePolicy = (old, body, s3) => request("PATCH", policyPath(old), body, { s3 });
+export const runPolicy = (policy) => post(policyPath(policy, "/run"));
+export const pausePolicy = (policy) => post(policyPath(policy, "/pause"));
+export const resumePolicy = (policy) => post(policyPath(policy, "/resume"));
+export const deletePolicy = (policy) => request("DELETE", policyPath(policy));
 export const protection = (filters) => get("protection", { ...filters, limit: VOLUMES_PER_PAGE });
 
+const poolPath = same("pools", "pool_id");
 export const createPool = (body) => post("pools", body);
-export const updatePool = (name, body) =>
-  request("PATCH", `pools/${encodeURIComponent(name)}`, body);
-export const deletePool = (name) => request("DELETE", `pools/${encodeURIComponent(name)}`);
+export const updatePool = (pool, body) => request("PATCH", poolPath(pool), body);
+export const deletePool = (pool) => request("DELETE", poolPath(pool));
 
-const sharePath = (name) => `shares/${encodeURIComponent(name)}`;
+const sharePath = same("shares", "volume_id", "id");
 export const createShare = (body) => post("shares", body);
-export const updateShare = (name, body) => request("PATCH", sharePath(name), body);
-export const resizeShare = (name, size) => post(`${sharePath(name)}/resize`, { size });
-export const deleteShare = (name) => request("DELETE", sharePath(name));
+export const updateShare = (share, body) => request("PATCH", sharePath(share), body);
+export const resizeShare = (share, size) => post(sharePath(share, "/resize"), { size });
+export const deleteShare = (share) => request("DELETE", sharePath(share));
 
+const mirrorPath = same("mirrors", "mirror_id");
 /** @param {"demote" | "promote" | "resync" | "drill" | "move"} verb */
-export const mirror = (name, verb, body) =>
-  post(`mirrors/${encodeURIComponent(name)}/${verb}`, body);
+export const mirror = (shown, verb, body) => post(mirrorPath(shown, `/${verb}`), body);
 
 export const drain = (id, acceptRisk) => post(`chunkservers/${id}/drain?accept_risk=${acceptRisk}`);
 export const undrain = (id) => post(`chunkservers/${id}/undrain`);

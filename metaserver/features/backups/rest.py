@@ -44,6 +44,7 @@ from metaserver.adapters.repository_calls import off_loop
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.errors import Error, describe
+from metaserver.api.rest.identity import ClusterById
 from metaserver.api.rest.permissions import needs, needs_cluster_admin
 from metaserver.features.backups import repositories
 from metaserver.features.backups.repositories import Access, access_to, target_at
@@ -107,6 +108,8 @@ class NewSchedule(shapes.Body):
     backup_to: Annotated[str, Field(max_length=URL_CHARACTERS_MAX)] = ""
     keep_backups: shapes.Count | None = None
     no_backup: bool = False
+    only_new: bool = Field(False, description="Refuse to replace a schedule.")
+    refuse_deletions: shapes.RefuseDeletions = False
 
 
 @dataclass(frozen=True)
@@ -255,7 +258,7 @@ async def list_backups(
 @router.post("/backups", status_code=202)
 @needs("CreateBackup")
 async def create_backup(
-    cluster: Cluster, credentials: Credentials, body: NewBackup
+    cluster: ClusterById, credentials: Credentials, body: NewBackup
 ) -> TransferInfo:
     """Starts or resumes the backup of a snapshot, and returns its task."""
     snapshot = await cluster.run(snapshot_operations.get(body.snapshot))
@@ -328,7 +331,7 @@ async def adopt_backups(cluster: Cluster, body: Adoption) -> BackupOrders:
 @router.post("/volumes/{name}/schedules")
 @needs("UpdateSchedules")
 async def set_schedule(
-    cluster: Cluster, credentials: Credentials, name: shapes.PathName, body: NewSchedule
+    cluster: ClusterById, credentials: Credentials, name: shapes.PathName, body: NewSchedule
 ) -> Schedules:
     """Schedules snapshots, and with `backup_to` their backups. To encrypt these, name the
     repository with its key.
@@ -342,7 +345,12 @@ async def set_schedule(
         access = await access_to(cluster, state, body.backup_to, credentials)
         wanted.backup.CopyFrom(await target_at(cluster, access, keep=body.keep_backups or 0))
     request = UpdateSchedulesRequest(
-        name=name, set=[wanted], no_backup=body.no_backup, keeps_rate=True
+        name=name,
+        set=[wanted],
+        no_backup=body.no_backup,
+        keeps_rate=True,
+        only_new=body.only_new,
+        refuse_deletions=body.refuse_deletions,
     )
     return Schedules(await cluster.run(snapshot_operations.update_schedules(request)))
 
@@ -350,7 +358,7 @@ async def set_schedule(
 @router.delete("/volumes/{name}/schedules")
 @needs("UpdateSchedules")
 async def remove_schedule(
-    cluster: Cluster, name: shapes.PathName, schedule: shapes.Filter
+    cluster: ClusterById, name: shapes.PathName, schedule: shapes.Filter
 ) -> Schedules:
     """The schedule's snapshots and backups stay."""
     return Schedules(await cluster.run(snapshot_operations.unschedule(name, [schedule])))

@@ -16,6 +16,7 @@ from curve_py.client.core.requests import get_volume
 from curve_py.client.snapshots import operations as snapshot_operations
 from curve_py.errors import NotFoundError
 from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.identity import ClusterById
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Limit, Page, PathName, page_of
 from metaserver.domain.snapshot_index import By
@@ -105,20 +106,20 @@ def _deleted_parent(child: Volume) -> Member:
 
 @router.post("/volumes/{name}/clone", status_code=201, tags=["volumes"])
 @needs("CloneVolume")
-async def clone_volume(cluster: Cluster, name: PathName, body: NewClone) -> VolumeAnswer:
+async def clone_volume(cluster: ClusterById, name: PathName, body: NewClone) -> VolumeAnswer:
     """By default, the clone has the size and the pool of its source."""
     return volume_of(await cluster.run(clone_operations.clone(name, **body.model_dump())))
 
 
 @router.post("/snapshots/{name}/clone", status_code=201, tags=["snapshots"])
 @needs("CloneVolume")
-async def clone_snapshot(cluster: Cluster, name: PathName, body: NewClone) -> VolumeAnswer:
+async def clone_snapshot(cluster: ClusterById, name: PathName, body: NewClone) -> VolumeAnswer:
     snapshot_operations.split_name(name)
     return await clone_volume(cluster, name, body)
 
 
 @router.post("/snapshots/{name}/rollback", tags=["snapshots"])
 @needs("RollbackVolume")
-async def roll_back(cluster: Cluster, name: PathName) -> VolumeAnswer:
+async def roll_back(cluster: ClusterById, name: PathName) -> VolumeAnswer:
     """Discards all that was written to the volume since the snapshot."""
     return volume_of(await cluster.run(snapshot_operations.rollback(name)))

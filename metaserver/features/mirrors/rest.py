@@ -14,10 +14,12 @@ from curve_py.errors import BusyError
 from curve_py.records.mirrors import MirrorClones, MirrorInfo
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.identity import only_same
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Limit, PathName
 
 router = APIRouter(prefix="/mirrors", tags=["mirrors"])
+_SAME = only_same("mirror", "mirror_id", operations.get)
 
 # A repository that hangs holds a thread of asyncio's pool, which the metaserver itself needs.
 _moves = asyncio.Semaphore(2)
@@ -61,14 +63,14 @@ async def get_mirror(cluster: Cluster, name: PathName) -> MirrorInfo:
     return await cluster.run(operations.get(name))
 
 
-@router.post("/{name}/demote")
+@router.post("/{name}/demote", dependencies=_SAME)
 @needs("DemoteMirror")
 async def demote_mirror(cluster: Cluster, name: PathName) -> MirrorInfo:
     """Bars the volumes. The role is `demoting` until the final round is sent."""
     return await cluster.run(operations.demote(name, wait=False))
 
 
-@router.post("/{name}/promote")
+@router.post("/{name}/promote", dependencies=_SAME)
 @needs("PromoteMirror")
 async def promote_mirror(
     cluster: Cluster, name: PathName, body: Promotion | None = None
@@ -78,21 +80,21 @@ async def promote_mirror(
     return await cluster.run(operations.promote(name, force=force, within=within, wait=False))
 
 
-@router.post("/{name}/resync")
+@router.post("/{name}/resync", dependencies=_SAME)
 @needs("ResyncMirror")
 async def resync_mirror(cluster: Cluster, name: PathName) -> MirrorInfo:
     """Keeps this cluster's diverged data in snapshots, and follows the other cluster."""
     return await cluster.run(operations.resync(name))
 
 
-@router.post("/{name}/drill", status_code=201)
+@router.post("/{name}/drill", status_code=201, dependencies=_SAME)
 @needs("DrillMirror")
 async def drill_mirror(cluster: Cluster, name: PathName, body: Drill | None = None) -> MirrorClones:
     """Clones all volumes as of the newest complete round."""
     return await cluster.run(operations.drill(name, (body or Drill()).suffix))
 
 
-@router.post("/{name}/move")
+@router.post("/{name}/move", dependencies=_SAME)
 @needs("CreateMirror")
 async def move_mirror(cluster: Cluster, name: PathName, body: Destination) -> MirrorInfo:
     """Goes on in a named repository, to which the content of the present one has been copied."""

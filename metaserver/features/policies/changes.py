@@ -68,12 +68,14 @@ def as_schedule(policy: Policy) -> Schedule:
 async def policy_deletions(
     state: MetaState, before: Policy | None, after: Policy
 ) -> Deletions | None:
-    """For a change that the volumes' schedules have followed."""
+    """Before the change, or once the volumes' schedules have followed it."""
     old, new, tally = as_schedule(before) if before else None, as_schedule(after), Tally(state)
-    if old != new or (before and before.selector != after.selector):
-        async for volume_id in in_slices(list(state.snapshots.find(By.POLICY, after.name))):
+    selects_others = before is None or before.selector != after.selector
+    if old != new or selects_others:
+        ids = state.plain_ids if selects_others else state.snapshots.find(By.POLICY, after.name)
+        async for volume_id in in_slices(ids):
             volume = state.find_volume("", volume_id)
-            if volume and volume.schedule(new.name):
+            if volume and selects(state, after, volume) and after.name not in volume.uncovered:
                 tally.add(volume, old if before and selects(state, before, volume) else None, new)
     return tally.message(old, new)
 

@@ -16,12 +16,14 @@ from curve_py.records.policies import PolicyInfo, ProtectionPage
 from curve_py.types import URL_CHARACTERS_MAX
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.identity import only_same
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Limit, PathName
 from metaserver.features.backups.repositories import access_to, target_at
 from metaserver.features.backups.rest import Credentials, Rate
 
 router = APIRouter(tags=["policies"])
+_SAME = only_same("policy", "revision", operations.get)
 
 Texts = Annotated[list[shapes.Name], Field(max_length=1000)]
 
@@ -49,6 +51,7 @@ class PolicyChange(shapes.Body):
     verify_every: shapes.Duration | None = None
     no_backup: bool = False
     no_encryption: bool = False
+    refuse_deletions: shapes.RefuseDeletions = False
 
 
 class NewPolicy(PolicyChange):
@@ -60,8 +63,9 @@ class NewPolicy(PolicyChange):
 async def _set(
     cluster: Cluster, credentials: TransferSecrets | None, name: str, body: PolicyChange
 ) -> PolicyInfo:
-    options = cast(PolicyOptions, body.model_dump(exclude={"name"}))
+    options = cast(PolicyOptions, body.model_dump(exclude={"name", "refuse_deletions"}))
     request = request_of(name, options, exists=not isinstance(body, NewPolicy))
+    request.refuse_deletions = body.refuse_deletions
     if body.backup_to:
         state = await cluster.current_state()
         access = await access_to(cluster, state, body.backup_to, credentials)
@@ -91,7 +95,7 @@ async def get_policy(cluster: Cluster, name: PathName) -> PolicyInfo:
     return await cluster.run(operations.get(name))
 
 
-@router.patch("/policies/{name}")
+@router.patch("/policies/{name}", dependencies=_SAME)
 @needs("SetPolicy")
 async def update_policy(
     cluster: Cluster, credentials: Credentials, name: PathName, body: PolicyChange
@@ -99,28 +103,28 @@ async def update_policy(
     return await _set(cluster, credentials, name, body)
 
 
-@router.delete("/policies/{name}", status_code=204)
+@router.delete("/policies/{name}", status_code=204, dependencies=_SAME)
 @needs("DeletePolicy")
 async def delete_policy(cluster: Cluster, name: PathName) -> None:
     """Its snapshots and backups stay."""
     await cluster.run(operations.delete(name))
 
 
-@router.post("/policies/{name}/run")
+@router.post("/policies/{name}/run", dependencies=_SAME)
 @needs("RunPolicy")
 async def run_policy(cluster: Cluster, name: PathName) -> PolicyInfo:
     """Begins a run now."""
     return await cluster.run(operations.run_now(name))
 
 
-@router.post("/policies/{name}/pause")
+@router.post("/policies/{name}/pause", dependencies=_SAME)
 @needs("PausePolicy")
 async def pause_policy(cluster: Cluster, name: PathName) -> PolicyInfo:
     """It then takes and deletes nothing. Its unfinished backups are cancelled."""
     return await cluster.run(operations.pause(name))
 
 
-@router.post("/policies/{name}/resume")
+@router.post("/policies/{name}/resume", dependencies=_SAME)
 @needs("ResumePolicy")
 async def resume_policy(cluster: Cluster, name: PathName) -> PolicyInfo:
     """If it has missed runs, it runs once now."""

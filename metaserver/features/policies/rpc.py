@@ -29,7 +29,7 @@ from metaserver.features.policies.protection import Protection
 from metaserver.features.policies.records import Policy
 from metaserver.features.policies.times import zone_name
 from metaserver.features.policies.troubles import find_suspects, survey
-from metaserver.features.snapshots.retention_changes import can_remember
+from metaserver.features.snapshots.retention_changes import can_remember, refuse_deletions
 from metaserver.features.transfers.workers import Workers
 from metaserver.service.acting_key import own_pool
 from metaserver.service.passes import in_slices
@@ -55,6 +55,8 @@ class PolicyCalls(Calls):
         by_user = not request.managed_by  # the operator must not raise the version of the log
         if not await can_remember(self._replicator, as_schedule(policy), may_raise=by_user):
             policy = replace(policy, ended_backup=None, verify_every_seconds=0)
+        if request.refuse_deletions:
+            refuse_deletions(await policy_deletions(state, before, policy))
         if policy != before:
             await self._meta.features.require_guards()
             await self._meta.change(SetPolicy(request_id, policy))
@@ -121,6 +123,7 @@ class PolicyCalls(Calls):
         volume_count, troubles = await survey(state, self._workers, policy, suspects)
         return pb.Policy(
             name=policy.name,
+            revision=policy.revision,
             selector=asdict(policy.selector),
             cron=policy.cron,
             time_zone=policy.time_zone,

@@ -8,15 +8,24 @@ from typing import Literal
 
 from fastapi import APIRouter
 
+from curve_py.client.core.calls import Operation
 from curve_py.client.pools import operations as pool_operations
 from curve_py.records.pools import PoolInfo
 from curve_py.rules.pool_settings import pool_settings
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.identity import only_same
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Limit, PathName
 
 router = APIRouter(tags=["cluster"])
+
+
+def _find(name: str) -> Operation[PoolInfo | None]:
+    return next((each for each in (yield from pool_operations.pools()) if each.name == name), None)
+
+
+_SAME = only_same("pool", "pool_id", _find)
 
 
 @dataclass(frozen=True)
@@ -69,7 +78,7 @@ async def create_pool(cluster: Cluster, body: NewPool) -> PoolInfo:
     return await cluster.run(pool_operations.create_pool(**layout, settings=settings))
 
 
-@router.patch("/pools/{name}")
+@router.patch("/pools/{name}", dependencies=_SAME)
 @needs("UpdatePool")
 async def update_pool(cluster: Cluster, name: PathName, body: PoolSettings) -> PoolInfo:
     change = body.model_dump()
@@ -77,7 +86,7 @@ async def update_pool(cluster: Cluster, name: PathName, body: PoolSettings) -> P
     return await cluster.run(pool_operations.update_pool(name, settings, **change))
 
 
-@router.delete("/pools/{name}", status_code=204)
+@router.delete("/pools/{name}", status_code=204, dependencies=_SAME)
 @needs("DeletePool")
 async def delete_pool(cluster: Cluster, name: PathName) -> None:
     """The pool must have no volumes, snapshots or trash."""

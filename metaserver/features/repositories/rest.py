@@ -18,10 +18,12 @@ from curve_py.records.repositories import RepositoryInfo
 from metaserver.adapters.repository_calls import off_loop
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.identity import only_same
 from metaserver.api.rest.permissions import needs
 from metaserver.features.backups.rest import Credentials, Url
 
 router = APIRouter(prefix="/repositories", tags=["backups"])
+_SAME = only_same("repository", "changed_at_ms", operations.get)
 
 AgeKey = Annotated[
     str, Field(max_length=8192, description="A public or a private age key, as in its file.")
@@ -74,7 +76,7 @@ async def create_repository(
     return await _put(cluster, request, stores=credentials is not None)
 
 
-@router.patch("/{name}")
+@router.patch("/{name}", dependencies=_SAME)
 @needs("PutRepository")
 async def update_repository(
     cluster: Cluster, credentials: Credentials, name: shapes.PathName, body: RepositoryChange
@@ -102,7 +104,7 @@ async def _put(
     return await off_loop(lambda: operations.put(call, request, stores_credentials=stores))
 
 
-@router.delete("/{name}", status_code=204)
+@router.delete("/{name}", status_code=204, dependencies=_SAME)
 @needs("DeleteRepository")
 async def delete_repository(cluster: Cluster, name: shapes.PathName) -> None:
     """Forgets a name that is not in use. The backups stay."""

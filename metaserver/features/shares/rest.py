@@ -14,6 +14,7 @@ from curve_py.client.shares import operations
 from curve_py.records.shares import ShareInfo, ShareServerInfo
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.identity import ClusterById
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Force, Limit, PathName, extended
 from metaserver.features.volumes.rest import NewLayout, NewSize
@@ -67,19 +68,19 @@ async def get_share(cluster: Cluster, name: PathName) -> Share:
 
 @router.patch("/{name}")
 @needs("UpdateShare")
-async def update_share(cluster: Cluster, name: PathName, body: ShareChange) -> Share:
+async def update_share(cluster: ClusterById, name: PathName, body: ShareChange) -> Share:
     return extended(Share, await cluster.run(operations.update(name, **body.model_dump())))
 
 
 @router.delete("/{name}", status_code=204)
 @needs("DeleteVolume")
 async def delete_share(
-    cluster: Cluster, name: PathName, force: Force = False, skip_trash: shapes.SkipTrash = False
+    cluster: ClusterById, name: PathName, force: Force = False, skip_trash: shapes.SkipTrash = False
 ) -> None:
     await cluster.run(operations.delete(name, force, skip_trash))
 
 
 @router.post("/{name}/resize")
 @needs("ResizeVolume")
-async def resize_share(cluster: Cluster, name: PathName, body: NewSize) -> Share:
+async def resize_share(cluster: ClusterById, name: PathName, body: NewSize) -> Share:
     return extended(Share, await cluster.run(operations.resize(name, body.size)))

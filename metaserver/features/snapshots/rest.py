@@ -14,6 +14,7 @@ from curve_py.proto.snapshot_pb2 import ListSnapshotsRequest
 from curve_py.records.snapshots import SnapshotInfo, snapshot_info
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.identity import ClusterById
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Force, Limit, PathName
 
@@ -49,7 +50,7 @@ async def list_snapshots(
 
 @router.post("", status_code=201)
 @needs("CreateSnapshots")
-async def create_snapshot(cluster: Cluster, body: NewSnapshot) -> Snapshot:
+async def create_snapshot(cluster: ClusterById, body: NewSnapshot) -> Snapshot:
     operations.split_name(body.name)  # `create` would also take a list of names
     (taken,) = await cluster.run(operations.create([body.name], "", body.labels))
     return shapes.extended(Snapshot, taken)
@@ -64,5 +65,5 @@ async def get_snapshot(cluster: Cluster, name: PathName) -> Snapshot:
 
 @router.delete("/{name}", status_code=204)
 @needs("DeleteSnapshot")
-async def delete_snapshot(cluster: Cluster, name: PathName, force: Force = False) -> None:
+async def delete_snapshot(cluster: ClusterById, name: PathName, force: Force = False) -> None:
     await cluster.run(operations.delete(name, force))

@@ -123,5 +123,12 @@ def deletions_by(
     return tally.message(old, new)
 
 
+def refuse_deletions(found: pb.Deletions | None) -> None:
+    """For a caller that asks its user first. Raises ConflictError."""
+    if found is not None:
+        remedy = "Nothing was changed. If you mean that, send it without `refuse_deletions`."
+        raise ConflictError(found.warning, remedy)
+
+
 def _counted(count: int, noun: str) -> str:
     return f"{count:,} {noun}{'s' * (count != 1)}"

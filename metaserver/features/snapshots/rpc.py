@@ -13,7 +13,7 @@ from typing import Any
 
 from curve_py import clock
 from curve_py.access.key import Role
-from curve_py.errors import InvalidError, NotFoundError
+from curve_py.errors import ExistsError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
@@ -35,7 +35,12 @@ from metaserver.features.snapshots.commands.snapshots import (
 )
 from metaserver.features.snapshots.layer_orders import LayerOrders
 from metaserver.features.snapshots.records import COPY_HOLDER, Schedule
-from metaserver.features.snapshots.retention_changes import can_remember, deletions_by, ended_backup
+from metaserver.features.snapshots.retention_changes import (
+    can_remember,
+    deletions_by,
+    ended_backup,
+    refuse_deletions,
+)
 from metaserver.features.snapshots.taking import VolumeSnapshots
 from metaserver.features.volumes.commands.labelling import check_first_labels
 from metaserver.features.volumes.records import Volume, facts_of
@@ -144,6 +149,8 @@ class SnapshotCalls(Calls):
             ]
             # By its id, because the name may pass to another volume meanwhile.
             command = replace(command, name="", volume_id=known.volume_id, put=tuple(put))
+        if known and command.request_id not in state.remembered:
+            _check_wishes(state, request, known, command.put)
         answer = await self._change_volume(command)
         given = {each.name: each for each in command.put}
         for each in answer.schedules if known else ():
@@ -165,6 +172,20 @@ class SnapshotCalls(Calls):
             )
         ending = replace(wanted, ended_backup=ended_backup(self._state, known))
         return ending if await can_remember(self._replicator, ending) else wanted
+
+
+def _check_wishes(
+    state: MetaState, request: pb.UpdateSchedulesRequest, volume: Volume, put: Sequence[Schedule]
+) -> None:
+    for new in put:
+        old = volume.schedule(new.name)
+        if old and request.only_new:
+            raise ExistsError(
+                f"Volume '{volume.name}' has a schedule '{new.name}' already.",
+                "Change that one, or choose another interval.",
+            )
+        if request.refuse_deletions:
+            refuse_deletions(deletions_by(state, volume, old, new))
 
 
 async def check_named(replicator: Replicator, name: str, snapshot_id: int) -> None:

@@ -16,6 +16,7 @@ from curve_py.types import CHUNK_BYTES, CLAIM_LABEL
 from metaserver.api.convert import volume_message
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.identity import ClusterById
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Force, Limit, PathName
 from metaserver.domain.state import MetaState
@@ -180,7 +181,7 @@ async def get_volume(cluster: Cluster, name: PathName) -> Volume:
 @router.delete("/{name}", status_code=204)
 @needs("DeleteVolume")
 async def delete_volume(
-    cluster: Cluster, name: PathName, force: Force = False, skip_trash: shapes.SkipTrash = False
+    cluster: ClusterById, name: PathName, force: Force = False, skip_trash: shapes.SkipTrash = False
 ) -> None:
     """Deletes the volume, or moves it to its pool's trash. Its snapshots and clones stay."""
     await cluster.run(operations.delete_volume(name, force, skip_trash))
@@ -188,7 +189,7 @@ async def delete_volume(
 
 @router.post("/{name}/rename")
 @needs("RenameVolume")
-async def rename_volume(cluster: Cluster, name: PathName, body: NewName) -> Volume:
+async def rename_volume(cluster: ClusterById, name: PathName, body: NewName) -> Volume:
     return volume_of(await cluster.run(operations.rename_volume(name, body.name)))
 
 
@@ -201,21 +202,21 @@ async def get_volume_usage(cluster: Cluster, name: PathName) -> VolumeUsage:
 
 @router.post("/{name}/resize")
 @needs("ResizeVolume")
-async def resize_volume(cluster: Cluster, name: PathName, body: NewSize) -> Volume:
+async def resize_volume(cluster: ClusterById, name: PathName, body: NewSize) -> Volume:
     """A volume can only grow. A size such as `+2GiB` adds."""
     return volume_of(await cluster.run(operations.resize_volume(name, body.size)))
 
 
 @router.post("/{name}/sector-size")
 @needs("SetSectorSize")
-async def set_sector_size(cluster: Cluster, name: PathName, body: NewSectorSize) -> Volume:
+async def set_sector_size(cluster: ClusterById, name: PathName, body: NewSectorSize) -> Volume:
     """512 or 4096. The volume must not be in use."""
     return volume_of(await cluster.run(operations.set_sector_size(name, body.sector_size)))
 
 
 @router.patch("/{name}/labels")
 @needs("LabelVolume")
-async def label_volume(cluster: Cluster, name: PathName, body: LabelChange) -> Volume:
+async def label_volume(cluster: ClusterById, name: PathName, body: LabelChange) -> Volume:
     put = {key: value for key, value in body.labels.items() if value is not None}
     remove = sorted(body.labels.keys() - put.keys())
     return volume_of(await cluster.run(operations.label_volume(name, put, remove)))
@@ -223,5 +224,5 @@ async def label_volume(cluster: Cluster, name: PathName, body: LabelChange) -> V
 
 @router.patch("/{name}/qos")
 @needs("SetVolumeQos")
-async def set_volume_qos(cluster: Cluster, name: PathName, body: QosChange) -> Volume:
+async def set_volume_qos(cluster: ClusterById, name: PathName, body: QosChange) -> Volume:
     return volume_of(await cluster.run(operations.set_volume_qos(name, **body.model_dump())))

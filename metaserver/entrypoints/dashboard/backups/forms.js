@@ -6,6 +6,7 @@ import { html } from "../libraries.js";
 import { RepositoryField, s3Fields, URL_HINT, usualRepository } from "../repositories/field.js";
 import { volumeLink } from "../route.js";
 import { Field, Optional } from "../widgets/dialog.js";
+import { withConsent } from "./consent.js";
 
 /** @typedef {import("../widgets/dialog.js").Form} Form */
 
@@ -27,17 +28,17 @@ export const open = (onOpen) => ({
   },
 });
 
-/** @type {(snapshot: string, volume: api.Answer) => Form} */
+/** @type {(snapshot: api.Answer, volume: api.Answer) => Form} */
 export const backUp = (snapshot, volume) => ({
   needs: "create_backup",
-  title: `Back up ${snapshot}`,
+  title: `Back up ${snapshot.name}`,
   explanation:
     "It is encrypted if the repository has a key, or if the volume's earlier backups there are.",
   fields: html`<${RepositoryField} initial=${usualRepository(volume)} />`,
   verb: "Back up",
   async submit({ url, ...s3 }) {
     const task = await api.backUp(snapshot, url, s3);
-    return `Task ${task.task_id} backs up ${snapshot}.`;
+    return `Task ${task.task_id} backs up ${snapshot.name}.`;
   },
 });
 
@@ -77,10 +78,10 @@ export const remove = (backup, repository) => ({
   },
 });
 
-/** @type {(volume: string, old?: api.Answer) => Form} */
+/** @type {(volume: api.Answer, old?: api.Answer) => Form} */
 export const schedule = (volume, old) => ({
   needs: "set_schedule",
-  title: old ? `Change the schedule ${old.name}` : `Schedule snapshots of ${volume}`,
+  title: old ? `Change the schedule ${old.name}` : `Schedule snapshots of ${volume.name}`,
   explanation:
     "A schedule is for this volume alone. For a time of day, or for many volumes, create a policy under Protection.",
   fields: html`
@@ -93,8 +94,9 @@ export const schedule = (volume, old) => ({
       <${Optional} label="Backups to keep" name="keepBackups" pattern="[0-9]+" defaultValue=${old?.backup?.keep} />
     <//>`,
   verb: "Save",
-  async submit({ every, keep, url, keepBackups, ...s3 }) {
-    const body = { name: old?.name, every, keep: Number(keep), no_backup: !url };
+  async submit({ every, keep, url, keepBackups, consent, ...s3 }) {
+    const body = { name: old?.name, every, keep: Number(keep), only_new: !old };
+    if (old?.backup && !url) body.no_backup = true;
     // An unchanged target is not sent, so that it keeps its credentials and its rate.
     const isSame =
       url === old?.backup?.url && Number(keepBackups) === old.backup.keep && !s3.accessKey;
@@ -103,13 +105,12 @@ export const schedule = (volume, old) => ({
         backup_to: url,
         keep_backups: keepBackups ? Number(keepBackups) : null,
       });
-    const { schedules } = await api.schedule(volume, body, s3);
-    const warnings = schedules.flatMap((each) => each.deletions?.warning ?? []);
-    return [`Saved the schedule of ${volume}.`, ...warnings].join(" ");
+    await withConsent(body, consent, (guarded) => api.schedule(volume, guarded, s3));
+    return `Saved the schedule of ${volume.name}.`;
   },
 });
 
-/** @type {(volume: string, name: string) => Form} */
+/** @type {(volume: api.Answer, name: string) => Form} */
 export const unschedule = (volume, name) => ({
   needs: "remove_schedule",
   title: `Remove the schedule ${name}`,

@@ -28,16 +28,16 @@ const COLUMNS = [
 ];
 
 /** @param {{volume: import("../api.js").Answer}} props */
-export function Schedules({ volume: { name, schedules } }) {
+export function Schedules({ volume }) {
   const buttons = (each) =>
     !each.policy &&
     html`
-    <${Action} of=${each.name} form=${forms.schedule(name, each)}>Change<//>
-    <${Action} of=${each.name} form=${forms.unschedule(name, each.name)}>Remove<//>`;
-  const add = html`<${Action} of="schedule" form=${forms.schedule(name)}>Add<//>`;
+    <${Action} of=${each.name} form=${forms.schedule(volume, each)}>Change<//>
+    <${Action} of=${each.name} form=${forms.unschedule(volume, each.name)}>Remove<//>`;
+  const add = html`<${Action} of="schedule" form=${forms.schedule(volume)}>Add<//>`;
   return html`
     <${Card} title="Schedules" aside=${add}>
-      <${Table} columns=${[...COLUMNS, actionColumn(buttons)]} rows=${schedules} id="name"
+      <${Table} columns=${[...COLUMNS, actionColumn(buttons)]} rows=${volume.schedules} id="name"
           empty="This volume has no schedule, and no policy selects it." />
     <//>`;
 }

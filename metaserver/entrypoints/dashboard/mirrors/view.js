@@ -17,29 +17,30 @@ const TONES = { ok: "ok", lagging: "warn", incomplete: "warn", unknown: "warn" }
 const sentences = (texts) => texts.map((text) => html`<${Remedy} text=${text} />`);
 
 /** @type {(mirror: api.Answer) => Form} */
-const drill = ({ name }) => ({
+const drill = ({ name, mirror_id }) => ({
   needs: "drill_mirror",
   title: `Drill with ${name}`,
   explanation: "This clones its volumes as of the last complete round. Mirroring goes on.",
   verb: "Clone",
-  submit: async () => `Created ${(await api.mirror(name, "drill")).names.join(", ")}.`,
+  submit: async () =>
+    `Created ${(await api.mirror({ name, mirror_id }, "drill")).names.join(", ")}.`,
 });
 
 /** @type {(mirror: api.Answer) => Form} */
-const demote = ({ name }) => ({
+const demote = ({ name, mirror_id }) => ({
   needs: "demote_mirror",
   title: `Demote ${name}`,
   explanation: "This bars its volumes and sends a final round. Then promote the other cluster.",
   confirmation: name,
   verb: "Demote",
   async submit() {
-    await api.mirror(name, "demote");
+    await api.mirror({ name, mirror_id }, "demote");
     return `${name} sends its final round.`;
   },
 });
 
 /** @type {(mirror: api.Answer) => Form} */
-const promote = ({ name, round_at_ms, missing }) => ({
+const promote = ({ name, mirror_id, round_at_ms, missing }) => ({
   needs: "promote_mirror",
   title: `Promote ${name}`,
   explanation: "This makes its volumes writable, once the other cluster has been demoted.",
@@ -51,7 +52,7 @@ const promote = ({ name, round_at_ms, missing }) => ({
   verb: "Promote",
   isLasting: true,
   async submit({ force }) {
-    const took = await api.mirror(name, "promote", { force: Boolean(force) });
+    const took = await api.mirror({ name, mirror_id }, "promote", { force: Boolean(force) });
     if (took.role === "primary") {
       return `${name} is the primary. It took round ${took.round}, with the data of ${moment(took.round_at_ms)}.`;
     }
@@ -63,27 +64,27 @@ const promote = ({ name, round_at_ms, missing }) => ({
 });
 
 /** @type {(mirror: api.Answer) => Form} */
-const resync = ({ name }) => ({
+const resync = ({ name, mirror_id }) => ({
   needs: "resync_mirror",
   title: `Resync ${name}`,
   explanation: "This cluster keeps its present data in snapshots, and follows the other one.",
   confirmation: name,
   verb: "Resync",
   async submit() {
-    await api.mirror(name, "resync");
+    await api.mirror({ name, mirror_id }, "resync");
     return `${name} follows the other cluster.`;
   },
 });
 
 /** @type {(mirror: api.Answer) => Form} */
-const move = ({ name, url }) => ({
+const move = ({ name, mirror_id, url }) => ({
   needs: "move_mirror",
   title: `Move ${name} to another repository`,
   explanation: `Copy the content of ${url} there first, and move the other cluster too. The view Backups adds repositories, and changes the address of a named one.`,
   fields: html`<${RepositoryField} namedOnly />`,
   verb: "Move",
   submit: async ({ url }) =>
-    `${name} uses ${(await api.mirror(name, "move", { repository: url })).url}.`,
+    `${name} uses ${(await api.mirror({ name, mirror_id }, "move", { repository: url })).url}.`,
 });
 
 /** @param {api.Answer} mirror */

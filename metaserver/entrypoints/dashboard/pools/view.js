@@ -70,18 +70,18 @@ const change = (pool) => ({
   explanation: 'An empty field leaves its setting as it is, and "none" removes the setting.',
   fields: html`${limitFields(limitsOf(pool))}${localityField(`leave it at ${pool.locality}`)}`,
   verb: "Save",
-  submit: async (values) => summary(await api.updatePool(pool.name, filled(values))),
+  submit: async (values) => summary(await api.updatePool(pool, filled(values))),
 });
 
 /** @type {(pool: api.Answer) => Form} */
-const remove = ({ name }) => ({
+const remove = ({ name, pool_id }) => ({
   needs: "delete_pool",
   title: `Delete the pool ${name}`,
   explanation: "It must have no volumes, snapshots or trash.",
   confirmation: name,
   verb: "Delete",
   async submit() {
-    await api.deletePool(name);
+    await api.deletePool({ name, pool_id });
     return `Deleted the pool ${name}.`;
   },
 });

@@ -1,6 +1,7 @@
 // The forms that create, change, run, pause and delete policies.
 
 import * as api from "../api.js";
+import { withConsent } from "../backups/consent.js";
 import { counted, date, interval } from "../format.js";
 import { html, useState } from "../libraries.js";
 import { RepositoryField } from "../repositories/field.js";
@@ -113,6 +114,7 @@ export const policy = (old) => ({
   async submit(values) {
     const { name, at, every, cron, time_zone, keep } = values;
     const body = {
+      name, // The field is disabled, and so has no value, when a policy is changed.
       at,
       every,
       cron,
@@ -121,53 +123,52 @@ export const policy = (old) => ({
       ...selectorOf(values, old),
       ...backupOf(values, old),
     };
-    const saved = await (old
-      ? api.updatePolicy(old.name, body, values)
-      : api.createPolicy({ name, ...body }, values));
+    const saved = await withConsent(body, values.consent, (guarded) =>
+      old ? api.updatePolicy(old, guarded, values) : api.createPolicy(guarded, values),
+    );
     const next = saved.next_at_ms ? ` It runs next on ${date(saved.next_at_ms)} your time.` : "";
-    const warning = saved.deletions ? ` ${saved.deletions.warning}` : "";
-    return `The policy ${saved.name} selects ${counted(saved.volume_count, "volume")}.${next}${warning}`;
+    return `The policy ${saved.name} selects ${counted(saved.volume_count, "volume")}.${next}`;
   },
 });
 
 /** @type {(policy: api.Answer) => Form} */
-export const run = ({ name, volume_count, backup }) => ({
+export const run = ({ name, revision, volume_count, backup }) => ({
   needs: "run_policy",
   title: `Run the policy ${name} now`,
   explanation: `This takes a snapshot${backup ? " and a backup" : ""} of ${counted(volume_count, "volume")}. They count towards those that the policy keeps.`,
   verb: "Run",
   async submit() {
-    await api.runPolicy(name);
+    await api.runPolicy({ name, revision });
     return `The policy ${name} is running.`;
   },
 });
 
 /** @type {(policy: api.Answer) => Form} */
-export const pause = ({ name, volume_count }) => ({
+export const pause = ({ name, revision, volume_count }) => ({
   needs: "pause_policy",
   title: `Pause the policy ${name}`,
   explanation: `It stops protecting ${counted(volume_count, "volume")}, and cancels its unfinished backups. Its settings, snapshots and backups stay.`,
   verb: "Pause",
   async submit() {
-    await api.pausePolicy(name);
+    await api.pausePolicy({ name, revision });
     return `Paused the policy ${name}.`;
   },
 });
 
 /** @type {(policy: api.Answer) => Form} */
-export const resume = ({ name }) => ({
+export const resume = ({ name, revision }) => ({
   needs: "resume_policy",
   title: `Resume the policy ${name}`,
   explanation: "If it has missed runs, it runs once now.",
   verb: "Resume",
   async submit() {
-    await api.resumePolicy(name);
+    await api.resumePolicy({ name, revision });
     return `Resumed the policy ${name}.`;
   },
 });
 
 /** @type {(policy: api.Answer) => Form} */
-export const remove = ({ name, volume_count, managed_by }) => ({
+export const remove = ({ name, revision, volume_count, managed_by }) => ({
   needs: "delete_policy",
   title: `Delete the policy ${name}`,
   explanation: `It stops protecting ${counted(volume_count, "volume")}. Its snapshots and backups stay until you delete them.`,
@@ -175,7 +176,7 @@ export const remove = ({ name, volume_count, managed_by }) => ({
   confirmation: name,
   verb: "Delete",
   async submit() {
-    await api.deletePolicy(name);
+    await api.deletePolicy({ name, revision });
     return `Deleted the policy ${name}.`;
   },
 });

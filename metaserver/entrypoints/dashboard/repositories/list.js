@@ -60,13 +60,13 @@ const change = (old) => ({
       key: key || undefined,
       no_encryption: Boolean(plain),
     };
-    await api.updateRepository(old.name, body, s3);
+    await api.updateRepository(old, body, s3);
     return `Changed the repository ${old.name}.`;
   },
 });
 
 /** @type {(repository: api.Answer) => Form} */
-const remove = ({ name, url, managed_by, has_private_key }) => ({
+const remove = ({ name, changed_at_ms, url, managed_by, has_private_key }) => ({
   needs: "delete_repository",
   title: `Remove the repository ${name}`,
   explanation: `The cluster forgets its name and credentials. The backups stay at ${url}.`,
@@ -76,7 +76,7 @@ const remove = ({ name, url, managed_by, has_private_key }) => ({
   confirmation: name,
   verb: "Remove",
   async submit() {
-    await api.deleteRepository(name);
+    await api.deleteRepository({ name, changed_at_ms });
     return `Removed the repository ${name}.`;
   },
 });

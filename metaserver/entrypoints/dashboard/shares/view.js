@@ -42,20 +42,20 @@ const create = (pools) => ({
 });
 
 /** @type {(share: api.Answer) => Form} */
-const resize = ({ name, size_bytes }) => ({
+const resize = ({ name, volume_id, size_bytes }) => ({
   needs: "resize_share",
   title: `Resize ${name}`,
   explanation: `The share has ${size(size_bytes)}. It can grow while in use, but not shrink.`,
   fields: html`<${Field} label="New size" name="size" placeholder="such as 200GiB, or +50GiB" />`,
   verb: "Resize",
   async submit(values) {
-    const share = await api.resizeShare(name, values.size);
+    const share = await api.resizeShare({ name, volume_id }, values.size);
     return `Resized ${name} to ${size(share.size_bytes)}.`;
   },
 });
 
 /** @type {(share: api.Answer) => Form} */
-const access = ({ name, allowed_networks: before }) => ({
+const access = ({ name, volume_id, allowed_networks: before }) => ({
   needs: "update_share",
   title: `Access to ${name}`,
   explanation: "It also admits the Kubernetes nodes that it is published to.",
@@ -65,16 +65,17 @@ const access = ({ name, allowed_networks: before }) => ({
   verb: "Save",
   async submit({ allow }) {
     const wanted = networks(allow);
-    const share = await api.updateShare(name, {
+    const change = {
       allow: wanted.filter((network) => !before.includes(network)),
       disallow: before.filter((network) => !wanted.includes(network)),
-    });
+    };
+    const share = await api.updateShare({ name, volume_id }, change);
     return `${name} admits ${share.allowed_networks.join(", ") || "no network"}.`;
   },
 });
 
 /** @type {(share: api.Answer) => Form} */
-const remove = ({ name, pool, labels }) => ({
+const remove = ({ name, volume_id, pool, labels }) => ({
   needs: "delete_share",
   title: `Delete ${name}`,
   explanation: html`<${Consequence} pool=${pool} />`,
@@ -82,7 +83,7 @@ const remove = ({ name, pool, labels }) => ({
   confirmation: name,
   verb: "Delete",
   async submit() {
-    await api.deleteShare(name);
+    await api.deleteShare({ name, volume_id });
     return `Deleted ${name}.`;
   },
 });

@@ -18,7 +18,7 @@ import { Remedy } from "../widgets/indicators.js";
 
 const PARALLEL_MAX = 4; // A browser has six connections to a host, and the polls need some.
 
-/** Returns a form's `submit`. `past` begins its message, and `act` gets a name and the values. */
+/** Returns a form's `submit`. `past` begins its message, and `act` gets a volume and the values. */
 function forEach(volumes, onDone, past, act) {
   const left = new Set(volumes);
   return async (values) => {
@@ -28,8 +28,7 @@ function forEach(volumes, onDone, past, act) {
       while (queue.length && !outage) {
         const volume = queue.shift();
         try {
-          await checkIsSame(volume);
-          await act(volume.name, values);
+          await act(volume, values);
           left.delete(volume);
           onDone?.(volume);
         } catch (error) {
@@ -54,13 +53,6 @@ function forEach(volumes, onDone, past, act) {
   };
 }
 
-/** @param {api.Answer} volume Routes take names, and the user may have selected it long ago. */
-async function checkIsSame({ name, volume_id }) {
-  if ((await api.volume(name)).volume_id === volume_id) return;
-  const message = "Another volume has taken this name since you selected it.";
-  throw new api.ApiError(409, { message, remedy: "Clear the selection, and select again." });
-}
-
 const called = (volumes) =>
   volumes.length === 1 ? volumes[0].name : counted(volumes.length, "volume");
 const names = (volumes) =>
@@ -79,19 +71,18 @@ export const snapshot = (volumes, onDone) => ({
   explanation: `A snapshot keeps the present content, also of a volume in use.${volumes.length > 1 ? " These are not taken at the same instant." : ""}`,
   fields: html`${names(volumes)}<${SnapshotName} />`,
   verb: "Take snapshot",
-  submit: forEach(volumes, onDone, "Took a snapshot of", (name, { snapshot }) =>
-    api.createSnapshot(`${name}@${snapshot}`),
+  submit: forEach(volumes, onDone, "Took a snapshot of", (volume, { snapshot }) =>
+    api.createSnapshot(volume, snapshot),
   ),
 });
 
 /** @type {BulkForm} */
 export function backUp(volumes, onDone) {
-  const taken = new Set(); // A second attempt, with another repository, uses the same snapshot.
+  const taken = new Map(); // A second attempt, with another repository, uses the same snapshot.
   async function act(volume, { snapshot, url, ...s3 }) {
-    const name = `${volume}@${snapshot}`;
-    if (!taken.has(name)) await api.createSnapshot(name);
-    taken.add(name);
-    await api.backUp(name, url, s3);
+    const name = `${volume.volume_id}@${snapshot}`;
+    if (!taken.has(name)) taken.set(name, await api.createSnapshot(volume, snapshot));
+    await api.backUp(taken.get(name), url, s3);
   }
   return {
     needs: "create_backup",
@@ -113,8 +104,8 @@ export const label = (volumes, onDone) => ({
     <div class="pairs"><${Field} label="Key" name="key" /><${Optional} label="Value" name="value" /></div>
     <${Choice} name="remove" label="Remove the label with this key" />`,
   verb: "Save",
-  submit: forEach(volumes, onDone, "Changed the labels of", (name, { key, value, remove }) =>
-    api.setLabels(name, { [key]: remove ? null : value }),
+  submit: forEach(volumes, onDone, "Changed the labels of", (volume, { key, value, remove }) =>
+    api.setLabels(volume, { [key]: remove ? null : value }),
   ),
 });
 
@@ -140,5 +131,5 @@ export const remove = (volumes, onDone) => ({
   fields: html`<${Fates} volumes=${volumes} />`,
   confirmation: called(volumes),
   verb: "Delete",
-  submit: forEach(volumes, onDone, "Deleted", (name) => api.remove(name)),
+  submit: forEach(volumes, onDone, "Deleted", api.remove),
 });

@@ -34,7 +34,7 @@ export function VolumeDetail({ name, status }) {
         <${Action} form=${bulk.label([volume])}>Label<//>
         <${Action} form=${bulk.snapshot([volume])}>Snapshot<//>
         <${Action} form=${bulk.backUp([volume])}>Back up<//>
-        <${Action} form=${forms.clone(name)}>Clone<//>
+        <${Action} form=${forms.clone(volume)}>Clone<//>
         <${Action} form=${forms.deleteVolume(volume)}>Delete<//>
       </div>
     </header>

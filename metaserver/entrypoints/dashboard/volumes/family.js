@@ -45,9 +45,9 @@ function Member({ member, isShown, volume }) {
     <div class="row">
       <span>${name.slice(name.indexOf("@"))}</span>
       <span class="muted">${date(member.created_at_ms)}</span>
-      <${Action} of=${name} form=${forms.clone(name)}>Clone<//>
-      <${Action} of=${name} form=${backupForms.backUp(name, volume)}>Back up<//>
-      <${Action} of=${name} form=${forms.rollBack(name, member.created_at_ms)}>Roll back<//>
-      <${Action} of=${name} form=${forms.deleteSnapshot(name)}>Delete<//>
+      <${Action} of=${name} form=${forms.clone(member)}>Clone<//>
+      <${Action} of=${name} form=${backupForms.backUp(member, volume)}>Back up<//>
+      <${Action} of=${name} form=${forms.rollBack(member)}>Roll back<//>
+      <${Action} of=${name} form=${forms.deleteSnapshot(member)}>Delete<//>
     </div>`;
 }

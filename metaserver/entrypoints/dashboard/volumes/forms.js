@@ -50,28 +50,28 @@ export const importImage = (pools) => ({
 });
 
 /** @type {(volume: api.Answer) => Form} */
-export const resize = ({ name, size_bytes }) => ({
+export const resize = ({ name, volume_id, size_bytes }) => ({
   needs: "resize_volume",
   title: `Resize ${name}`,
   explanation: `The volume has ${format.size(size_bytes)}. It can grow while in use, but not shrink.`,
   fields: html`<${Field} label="New size" name="size" placeholder="such as 20GiB, or +5GiB" />`,
   verb: "Resize",
   async submit({ size }) {
-    const resized = await api.resize(name, size);
+    const resized = await api.resize({ name, volume_id }, size);
     return `Resized ${name} to ${format.size(resized.size_bytes)}.`;
   },
 });
 
-/** @type {(source: string) => Form} The source is a volume or a snapshot. */
+/** @type {(source: api.Answer) => Form} The source is a volume or a snapshot. */
 export const clone = (source) => ({
   needs: "clone_volume",
-  title: `Clone ${source}`,
+  title: `Clone ${source.name}`,
   explanation: "The clone is writable at once, and keeps its data when the source is deleted.",
   fields: html`<${Field} label="Name of the clone" name="name" />`,
   verb: "Clone",
   async submit({ name }) {
     await api.clone(source, name);
-    return `Cloned ${source} to ${name}.`;
+    return `Cloned ${source.name} to ${name}.`;
   },
 });
 
@@ -91,7 +91,7 @@ export const claimWarning = (claim) =>
     of this deletion, so delete the claim instead if it exists.</p>`;
 
 /** @type {(volume: api.Answer) => Form} */
-export const deleteVolume = ({ name, claim, pool }) => ({
+export const deleteVolume = ({ name, volume_id, claim, pool }) => ({
   needs: "delete_volume",
   title: `Delete ${name}`,
   explanation: html`<${Consequence} pool=${pool} /> Its snapshots and clones stay.`,
@@ -99,14 +99,14 @@ export const deleteVolume = ({ name, claim, pool }) => ({
   confirmation: name,
   verb: "Delete",
   async submit() {
-    await api.remove(name);
+    await api.remove({ name, volume_id });
     location.replace("#/volumes");
     return `Deleted ${name}.`;
   },
 });
 
-/** @type {(name: string) => Form} */
-export const deleteSnapshot = (name) => ({
+/** @type {(snapshot: api.Answer) => Form} */
+export const deleteSnapshot = ({ name, id }) => ({
   needs: "delete_snapshot",
   title: `Delete ${name}`,
   explanation: "This cannot be undone. The snapshot's clones keep their data.",
@@ -114,20 +114,20 @@ export const deleteSnapshot = (name) => ({
   confirmation: name,
   verb: "Delete",
   async submit() {
-    await api.remove(name);
+    await api.remove({ name, id });
     return `Deleted ${name}.`;
   },
 });
 
-/** @type {(name: string, takenAtMs: number) => Form} */
-export const rollBack = (name, takenAtMs) => ({
+/** @type {(snapshot: api.Answer) => Form} */
+export const rollBack = ({ name, id, created_at_ms }) => ({
   needs: "roll_back",
   title: `Roll back to ${name}`,
-  explanation: `The volume gets its content of ${format.moment(takenAtMs)}. What was written since its last snapshot is lost. All snapshots stay.`,
+  explanation: `The volume gets its content of ${format.moment(created_at_ms)}. What was written since its last snapshot is lost. All snapshots stay.`,
   confirmation: name.split("@")[0],
   verb: "Roll back",
   async submit() {
-    await api.rollBack(name);
+    await api.rollBack({ name, id });
     return `Rolled back to ${name}.`;
   },
 });
@@ -147,7 +147,7 @@ export function limitsText(qos) {
 }
 
 /** @type {(volume: api.Answer) => Form} */
-export const limits = ({ name, qos }) => ({
+export const limits = ({ name, volume_id, qos }) => ({
   needs: "set_volume_qos",
   title: `I/O limits of ${name}`,
   explanation: "An empty field leaves its limit as it is, and 0 removes the limit.",
@@ -166,7 +166,8 @@ export const limits = ({ name, qos }) => ({
   async submit(values) {
     const given = Object.entries(values).filter(([, value]) => value);
     const typed = given.map(([key, value]) => [key, key.endsWith("iops") ? Number(value) : value]);
-    const text = limitsText((await api.setLimits(name, Object.fromEntries(typed))).qos);
+    const changed = await api.setLimits({ name, volume_id }, Object.fromEntries(typed));
+    const text = limitsText(changed.qos);
     return text ? `Limited ${name} to ${text}.` : `${name} has no limits.`;
   },
 });

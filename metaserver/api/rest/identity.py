@@ -1,0 +1,107 @@
+"""Lets a request say which object it means, because a name can pass to another one.
+
+A dashboard shows an object long before its user acts on it. With the parameter, a route refuses to
+act on any other object of that name. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, fields
+from typing import Annotated, Any
+
+from fastapi import Depends, Query
+
+from curve_py.client.core.calls import Operation, Result, Rpc, Step, run_async
+from curve_py.errors import ConflictError, CurveError
+from curve_py.proto.meta_pb2 import GetVolumeRequest
+from metaserver.api.rest.backend import Backend, Cluster
+from metaserver.api.rest.shapes import ID_END, TEXT_CHARACTERS_MAX, PathName
+
+# The fields of requests that refer to a volume or a snapshot either by its name or by its id.
+# A message's first pair counts, because its `name` may be that of a new snapshot or clone.
+_REFERENCES = (
+    ("volume_name", "volume_id"),
+    ("source_name", "source_id"),
+    ("name", "volume_id"),
+    ("name", "snapshot_id"),
+)
+_REMEDY = "Look at it again, and repeat the request if you still mean it."
+
+
+def _names_in(step: Step) -> Iterator[tuple[Any, str, str]]:
+    request = step.request if isinstance(step, Rpc) else None
+    for message in getattr(request, "snapshots", [request]):
+        for name_field, id_field in _REFERENCES:
+            if hasattr(message, name_field) and hasattr(message, id_field):
+                if getattr(message, name_field):
+                    yield message, name_field, id_field
+                break
+
+
+def _by_id(operation: Operation[Result], volume_id: int) -> Operation[Result]:
+    """Each RPC gets the id in place of the name, so the name may also pass on after the check."""
+    try:
+        step = next(operation)
+        while True:
+            for message, name_field, id_field in _names_in(step):
+                name = getattr(message, name_field)
+                if (yield Rpc("GetVolume", GetVolumeRequest(name=name))).id != volume_id:
+                    other = "snapshot" if "@" in name else "volume"
+                    raise ConflictError(f"Another {other} has taken the name '{name}'.", _REMEDY)
+                message.ClearField(name_field)
+                setattr(message, id_field, volume_id)
+            try:
+                answer = yield step
+            except CurveError as error:
+                step = operation.throw(error)
+            else:
+                step = operation.send(answer)
+    except StopIteration as end:
+        result: Result = end.value
+        return result
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class _BackendById(Backend):
+    volume_id: int
+
+    async def run(self, operation: Operation[Result]) -> Result:
+        return await run_async(self.client, _by_id(operation, self.volume_id))
+
+
+async def _backend_by_id(
+    cluster: Cluster,
+    volume_id: Annotated[
+        int | None,
+        Query(
+            alias="id",
+            ge=1,
+            lt=ID_END,
+            description="Act only on the volume or snapshot with this id.",
+        ),
+    ] = None,
+) -> Backend:
+    if volume_id is None:
+        return cluster
+    shared = {field.name: getattr(cluster, field.name) for field in fields(cluster)}
+    return _BackendById(**shared, volume_id=volume_id)
+
+
+# For a route whose operations name one volume, share or snapshot.
+ClusterById = Annotated[Backend, Depends(_backend_by_id)]
+
+
+def only_same(noun: str, field: str, get: Callable[[str], Operation[Any]]) -> list[Any]:
+    """The dependencies of a route whose RPC takes only a name. Its parameter is called like the
+    `field` of the record that `get` returns; None leaves it to the route to say that there is none.
+    """
+    about = f"Act only if the {noun} still has this value."
+    parameter = Query(None, alias=field, max_length=TEXT_CHARACTERS_MAX, description=about)
+
+    async def check(cluster: Cluster, name: PathName, seen: str | None = parameter) -> None:
+        found = None if seen is None else await cluster.run(get(name))
+        if found is not None and str(getattr(found, field)) != seen:
+            raise ConflictError(f"The {noun} '{name}' was changed or replaced meanwhile.", _REMEDY)
+
+    return [Depends(check)]
