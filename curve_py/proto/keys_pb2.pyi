@@ -105,3 +105,13 @@ class RecordRefusalRequest(_message.Message):
     header: _common_pb2.RequestHeader
     event: _event_pb2.Event
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., event: _Optional[_Union[_event_pb2.Event, _Mapping]] = ...) -> None: ...
+
+class EndTokenRequest(_message.Message):
+    __slots__ = ("header", "digest", "expires_at_ms")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    EXPIRES_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    digest: bytes
+    expires_at_ms: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., digest: _Optional[bytes] = ..., expires_at_ms: _Optional[int] = ...) -> None: ...

@@ -61,6 +61,11 @@ class KeyServiceStub:
                 request_serializer=curve__py_dot_proto_dot_keys__pb2.GetOwnKeyRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_keys__pb2.KeyInfo.FromString,
                 _registered_method=True)
+        self.EndToken = channel.unary_unary(
+                '/curve.v1.KeyService/EndToken',
+                request_serializer=curve__py_dot_proto_dot_keys__pb2.EndTokenRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
         self.RecordRefusal = channel.unary_unary(
                 '/curve.v1.KeyService/RecordRefusal',
                 request_serializer=curve__py_dot_proto_dot_keys__pb2.RecordRefusalRequest.SerializeToString,
@@ -104,6 +109,13 @@ class KeyServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def EndToken(self, request, context):
+        """Refuses a token of the REST API from now on.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def RecordRefusal(self, request, context):
         """A follower passes the event of a refused call to the leader. Only for the cluster's secret.
         """
@@ -138,6 +150,11 @@ def add_KeyServiceServicer_to_server(servicer, server):
                     servicer.GetOwnKey,
                     request_deserializer=curve__py_dot_proto_dot_keys__pb2.GetOwnKeyRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_keys__pb2.KeyInfo.SerializeToString,
+            ),
+            'EndToken': grpc.unary_unary_rpc_method_handler(
+                    servicer.EndToken,
+                    request_deserializer=curve__py_dot_proto_dot_keys__pb2.EndTokenRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
             ),
             'RecordRefusal': grpc.unary_unary_rpc_method_handler(
                     servicer.RecordRefusal,
@@ -280,6 +297,33 @@ class KeyService:
             '/curve.v1.KeyService/GetOwnKey',
             curve__py_dot_proto_dot_keys__pb2.GetOwnKeyRequest.SerializeToString,
             curve__py_dot_proto_dot_keys__pb2.KeyInfo.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def EndToken(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.KeyService/EndToken',
+            curve__py_dot_proto_dot_keys__pb2.EndTokenRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
             options,
             channel_credentials,
             insecure,

@@ -1,6 +1,6 @@
 """Tokens for the REST API, which let a caller sign in without sending its secret or its key.
 
-A token is a JSON Web Token (RFC 7519), so no metaserver has to store it. A key signs its tokens
+A token is a JSON Web Token (RFC 7519), so no metaserver stores a valid one. A key signs its tokens
 itself and names itself in the header `kid`; they have the rights that the key has at each request.
 A token of the cluster's secret is an admin's, and is signed with a key derived from the secret.
 Any thread.
@@ -8,8 +8,10 @@ Any thread.
 
 from __future__ import annotations
 
+import hashlib
 import hmac
 from collections.abc import Sequence
+from secrets import token_hex
 from typing import Any
 
 import jwt
@@ -27,7 +29,7 @@ _USER_CHARACTERS_MAX = 128
 
 
 def issue_token(signer: bytes | Key, expires_at_seconds: int) -> str:
-    claims = {"sub": own_user(), "exp": expires_at_seconds}
+    claims = {"sub": own_user(), "exp": expires_at_seconds, "jti": token_hex(8)}
     if isinstance(signer, Key):
         private_key = Ed25519PrivateKey.from_private_bytes(signer.private_key)
         return jwt.encode(claims | {"aud": _AUDIENCE}, private_key, _OF_KEY, {"kid": signer.name})
@@ -40,6 +42,16 @@ def claimed_key(token: str) -> str:
         return str(jwt.get_unverified_header(token).get("kid", ""))
     except (jwt.InvalidTokenError, RecursionError):
         return ""
+
+
+def digest_of(token: str) -> bytes:
+    """Leaves out the signature, because that has several valid spellings."""
+    return hashlib.sha256(token.rpartition(".")[0].encode()).digest()
+
+
+def expiry_of(token: str) -> int:
+    """In seconds. The token must have been checked."""
+    return int(jwt.decode(token, options={"verify_signature": False})["exp"])
 
 
 def check_token(secrets: Sequence[bytes], token: str) -> str:

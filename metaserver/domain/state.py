@@ -20,7 +20,7 @@ from metaserver.domain.lineage import Lineage
 from metaserver.domain.log_version import LOG_0_1, LOG_0_2
 from metaserver.domain.results import PostponedError, Reason, RefusedError
 from metaserver.domain.snapshot_index import By, SnapshotIndex, ids_after
-from metaserver.features.access.records import JoinTokenRecord, KeyRecord
+from metaserver.features.access.records import EndedToken, JoinTokenRecord, KeyRecord
 from metaserver.features.attachments.records import Node
 from metaserver.features.chunkservers.records import (
     Chunkserver,
@@ -149,6 +149,7 @@ class MetaState:
         self.events = EventTable()
         self.keys: dict[str, KeyRecord] = {}
         self.join_tokens: dict[str, JoinTokenRecord] = {}
+        self.ended_tokens: dict[bytes, EndedToken] = {}
         self.remembered: dict[bytes, Remembered] = {}
         self.remembered_order: deque[bytes] = deque()
         # Derived, never in a snapshot:

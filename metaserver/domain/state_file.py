@@ -29,7 +29,7 @@ from metaserver.domain.codec import (
 )
 from metaserver.domain.log_version import LOG_0_2, LOG_0_6, NEWEST
 from metaserver.domain.state import Counters, MetaState, Remembered
-from metaserver.features.access.records import JoinTokenRecord, KeyRecord
+from metaserver.features.access.records import EndedToken, JoinTokenRecord, KeyRecord
 from metaserver.features.attachments.records import NODE_CHARACTERS_MAX_FORMERLY, Node
 from metaserver.features.chunkservers.records import Chunkserver, Silence, StoreMark
 from metaserver.features.events.records import Event
@@ -97,6 +97,7 @@ _TABLES: dict[type, tuple[str, str]] = {
     KeyRecord: ("keys", "name"),
     Mirror: ("mirrors", "name"),
     JoinTokenRecord: ("join_tokens", "name"),
+    EndedToken: ("ended_tokens", "digest"),
 }
 
 

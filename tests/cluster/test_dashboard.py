@@ -248,10 +248,18 @@ def test_without_a_valid_token_the_page_says_how_to_sign_in(page, cluster, link)
     page.goto(cluster.curve("dashboard", "--valid-for", "1s")["url"])
     expect(page.get_by_role("heading", name="Sign in")).to_be_visible()
     expect(page.get_by_role("alert")).to_contain_text("expired")
-    page.goto(link)
+    own = cluster.curve("dashboard")["url"]
+    page.goto(own)
     button(page, "Account").click()
     button(page, "Sign out").click()
     expect(page.get_by_role("main")).to_contain_text("curve dashboard")
+    expect(page.get_by_role("alert")).to_have_count(0)
+    for ended in (own, f"{own}="):
+        page.goto(ended)
+        expect(page.get_by_role("alert")).to_be_visible()
+        expect(page.get_by_role("heading", name="Sign in")).to_be_visible()
+    page.goto(link)
+    expect(button(page, "Account")).to_be_visible()
 
 
 @pytest.mark.parametrize("count", [150, pytest.param(10_000, marks=pytest.mark.long)])

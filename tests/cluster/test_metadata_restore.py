@@ -12,7 +12,8 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from harness.clients.nvme_host import Host
+import zstandard
+from harness.clients.nvme_host import Host, new_key
 from harness.cluster import RunningCluster
 from harness.image_server import ImageServer, write_raw
 from harness.models.volume import KIB, MIB, Model
@@ -20,12 +21,19 @@ from harness.nodes.gateway import Gateway
 from harness.wait import eventually
 
 from curve_py.access.credential import Credential
-from curve_py.client import AttachMode, Cluster
-from curve_py.errors import CurveError, FencedError, NoPlacementError, UnavailableError
+from curve_py.client import AttachMode, Cluster, NvmeHost
+from curve_py.errors import (
+    CurveError,
+    FencedError,
+    NoPlacementError,
+    NotFoundError,
+    UnavailableError,
+)
 from curve_py.local.ports import free_addresses
 from curve_py.proto import meta_pb2 as pb
 
 GIB = 1 << 30
+HOST_KEY = new_key()
 
 
 class Site(RunningCluster):
@@ -471,3 +479,34 @@ def test_a_second_bootstrap_cannot_harm_a_chunkserver_that_starts_late(site):
     site.restore()
     with site.connect() as client:
         assert_content(client, "old", content)
+
+
+def test_a_backup_shows_no_host_key_and_revives_no_permission(site, tmp_path):
+    def hosts_of(name):
+        with site.connect() as client:
+            return {host.nqn: host.has_key for host in client.gateways().get(name).hosts}
+
+    site.start(metaservers=1)
+    kept, denied = (f"nqn.2027-01.example:{name}" for name in ("kept", "denied"))
+    with site.connect() as client, contextlib.ExitStack() as stack:
+        gateway = Gateway(site, client, "gateway")
+        gateway.start()
+        stack.callback(gateway.stop)
+        gateway.wait_ready()
+        for name in ("narrowed", "ended"):
+            client.volumes().create(name, MIB)
+            client.gateways().export(name, hosts=[NvmeHost(kept, HOST_KEY), NvmeHost(denied)])
+        site.back_up()
+        client.gateways().update("narrowed", disallow=[denied])
+        client.gateways().unexport("ended")
+    (backup,) = site.directory.glob("backups/metadata/**/*.zst")
+    stored = zstandard.ZstdDecompressor().stream_reader(backup.read_bytes()).read()
+    assert kept.encode() in stored
+    assert HOST_KEY.encode() not in stored
+    site.curve("key", "create", "k", "--role", "viewer", "--output", str(tmp_path / "k"))
+    site.curve("key", "revoke", "k")  # It waits for the stores' copy.
+    site.lose_metaservers()
+    site.restore()
+    assert hosts_of("narrowed") == {kept: True}
+    with pytest.raises(NotFoundError):
+        hosts_of("ended")

@@ -22,7 +22,7 @@ from curve_py.errors import ConfigError, CurveError, InvalidError, UnavailableEr
 from curve_py.service.meta_client import MetaClient
 from curve_py.volume_map import split_address
 
-_VALID_SECONDS_MAX = 90 * 86400  # because a single token cannot be revoked
+_VALID_SECONDS_MAX = 90 * 86400
 
 
 def run(

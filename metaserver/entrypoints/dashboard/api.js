@@ -89,6 +89,7 @@ function same(collection, field, parameter = field) {
 }
 
 export const session = () => get("session");
+export const endSession = () => request("DELETE", "session", undefined, { seconds: READ_SECONDS });
 export const status = () => get("status");
 export const health = () => get("health");
 export const activity = () => get("activity", { limit: BUSIEST_MAX });

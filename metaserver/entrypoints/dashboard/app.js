@@ -15,7 +15,7 @@ import { Pools } from "./pools/view.js";
 import { Protection } from "./protection/view.js";
 import { useHistory } from "./rates.js";
 import { useRoute } from "./route.js";
-import { currentToken, signOut } from "./session.js";
+import { currentToken, signOut, signOutFailure } from "./session.js";
 import { Shares } from "./shares/view.js";
 import { Tasks } from "./tasks/view.js";
 import { ThemeChoice } from "./theme.js";
@@ -51,7 +51,8 @@ const VIEWS = [
 function App() {
   const token = currentToken();
   const route = useRoute();
-  return token ? html`<${Dashboard} key=${token} ...${route} />` : html`<${SignIn} />`;
+  if (!token) return html`<${SignIn} reason=${signOutFailure()} />`;
+  return html`<${Dashboard} key=${token} ...${route} />`;
 }
 
 /** @param {{view: string, query: URLSearchParams}} props */
@@ -107,7 +108,8 @@ function TopBar({ views, shown, session, report }) {
         <span aria-live="polite"><${Verdict} report=${report} /></span>
         <button class="account" popovertarget="account" aria-label="Account">${signedIn ?? "Account"}</button>
         <div id="account" popover="auto">
-          <div class="card">${signedIn}<${ThemeChoice} /><button onClick=${signOut}>Sign out</button></div>
+          <div class="card">${signedIn}<${ThemeChoice} />
+            <button onClick=${() => signOut(api.endSession)}>Sign out</button></div>
         </div>
       </div>
     </header>`;

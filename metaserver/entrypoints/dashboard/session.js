@@ -2,6 +2,7 @@
 // is no cookie, so a request from another site never carries it.
 
 const KEY = "curve-token";
+const FAILURE = "curve-sign-out-failure";
 
 /** @returns {string | null} A token in the address bar is moved out of it first. */
 export function currentToken() {
@@ -14,7 +15,16 @@ export function currentToken() {
   return sessionStorage.getItem(KEY);
 }
 
-export function signOut() {
+/** @param {() => Promise<unknown>} endSession The tab forgets the token even if this fails. */
+export async function signOut(endSession) {
+  const ending = endSession();
   sessionStorage.removeItem(KEY);
+  const failure = await ending.then(
+    () => "",
+    ({ message, remedy }) => `The link still works. ${message} ${remedy}`,
+  );
+  sessionStorage.setItem(FAILURE, failure);
   location.reload();
 }
+
+export const signOutFailure = () => sessionStorage.getItem(FAILURE);

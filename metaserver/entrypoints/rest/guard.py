@@ -13,7 +13,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from curve_py.errors import CurveError, UnauthenticatedError
 from curve_py.service.callers import Caller, acting_for, caller
-from curve_py.service.tokens import NEW_TOKEN, check_key_token, check_token, claimed_key
+from curve_py.service.tokens import NEW_TOKEN, check_key_token, check_token, claimed_key, digest_of
 from metaserver.api.rest.backend import Backend
 from metaserver.api.rest.errors import error_response
 from metaserver.features.access.records import KeyRecord
@@ -80,10 +80,13 @@ class Guard:
                 user = check_key_token(key.public_keys if key else (), token)
             else:
                 user = check_token(self._backend.credential.keyring().secrets, token)
+            if digest_of(token) in self._backend.replicator.state.ended_tokens:
+                raise UnauthenticatedError("The token's user has signed out.", NEW_TOKEN)
         except UnauthenticatedError as error:
             route = f"{scope['method']} {scope['path']}"
             self._backend.gatekeeper.refused(Caller("REST", address, name), route, error)
             raise
+        scope.setdefault("state", {})["token"] = token
         acting_key.set(key)
         acting_for.set(f"{user} (REST from {address})")
         caller.set(Caller(acting_for.get(), address, name))

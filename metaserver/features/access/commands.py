@@ -1,4 +1,4 @@
-"""The commands that create and revoke keys and join tokens.
+"""The commands that create and revoke keys and tokens.
 
 Invariant (R12): no attachment that a revoked key `holds` stays valid. Revoking ends them in the
 same step, and a command that the key had under way is refused when it is applied.
@@ -21,12 +21,13 @@ from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING
-from metaserver.features.access.records import JoinTokenRecord, KeyRecord, KeyRevoked
+from metaserver.features.access.records import EndedToken, JoinTokenRecord, KeyRecord, KeyRevoked
 from metaserver.features.backups.commands.owners import disown
 from metaserver.features.transfers.records import Owner
 
 KEYS_MAX = 100_000
 JOIN_TOKENS_MAX = 10_000
+ENDED_TOKENS_MAX = 10_000
 PUBLIC_KEYS_MAX = 8
 NAME_CHARACTERS_MAX = 320  # a role's prefix and a node id
 _PUBLIC_KEY_BYTES = 32
@@ -199,3 +200,30 @@ def revoke_join_token(state: MetaState, command: RevokeJoinToken) -> JoinTokenRe
     state.join_tokens[token.name] = token
     state.next_version()
     return token
+
+
+@since(LOG_0_6)
+@dataclass(frozen=True, slots=True)
+class EndToken(Command[Done]):
+    """Also drops the records of expired tokens."""
+
+    token: EndedToken
+    at_ms: int
+    request_id: bytes = b""
+
+
+@handles(EndToken, NOTHING, fates.KEYS, QUIET)
+def end_token(state: MetaState, command: EndToken) -> Done:
+    token = command.token
+    if token.digest in state.ended_tokens:
+        return Done(changed=False)
+    kept = {d: t for d, t in state.ended_tokens.items() if t.expires_at_ms > command.at_ms}
+    if len(kept) >= ENDED_TOKENS_MAX:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"A cluster remembers at most {ENDED_TOKENS_MAX} ended tokens that have not expired.",
+            "Revoke the token's key instead.",
+        )
+    state.ended_tokens = kept | {token.digest: token}
+    state.next_version()
+    return Done(changed=True)

@@ -1,4 +1,4 @@
-"""The records of keys and of join tokens."""
+"""The records of keys and of tokens."""
 
 from __future__ import annotations
 
@@ -47,3 +47,12 @@ class JoinTokenRecord:
     created_at_ms: int
     expires_at_ms: int
     revoked_at_ms: int = 0
+
+
+@since(LOG_0_6)
+@dataclass(frozen=True, slots=True)
+class EndedToken:
+    """A token of the REST API whose user has signed out. It stays until the token expires."""
+
+    digest: bytes
+    expires_at_ms: int

@@ -1,21 +1,26 @@
-"""The route that names the signed-in user and their rights. Thread: the asyncio loop."""
+"""The routes that name the signed-in user, and sign that user out. Thread: the asyncio loop."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from fastapi import APIRouter
+from fastapi import APIRouter, Request
 
 from curve_py.access.key import Role
+from curve_py.client.core.calls import feature_call
+from curve_py.proto.keys_pb2 import EndTokenRequest
 from curve_py.service.callers import acting_for
+from curve_py.service.tokens import digest_of, expiry_of
 from metaserver.api.conditions import without_pool
+from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import RPC_OF_ROUTE, check_route_role, needs
 from metaserver.domain.results import RefusedError
 from metaserver.features.access.records import KeyRecord
 from metaserver.service.acting_key import acting_key
 
 router = APIRouter(tags=["cluster"])
+_EXPIRY_MS_MAX = 2**53
 
 
 @dataclass(frozen=True)
@@ -36,6 +41,16 @@ async def get_session() -> Session:
     if key is None:
         return Session(user, "", Role.ADMIN, "", allowed)
     return Session(user, key.name, key.role, key.pool, allowed)
+
+
+@router.delete("/session", status_code=204)
+@needs("EndToken")
+async def end_session(cluster: Cluster, request: Request) -> None:
+    """Ends the token, and with it the dashboard's link."""
+    token = request.state.token
+    expires_at_ms = min(1000 * expiry_of(token), _EXPIRY_MS_MAX)
+    ending = EndTokenRequest(digest=digest_of(token), expires_at_ms=expires_at_ms)
+    await cluster.run(feature_call("signing out", "EndToken", ending))
 
 
 def _may(key: KeyRecord | None, route: Callable[..., object]) -> bool:

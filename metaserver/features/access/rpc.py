@@ -6,6 +6,7 @@ keys. All metaservers then read version 9 of the log.
 
 from __future__ import annotations
 
+import hashlib
 import heapq
 from dataclasses import dataclass, replace
 from itertools import chain
@@ -25,11 +26,12 @@ from metaserver.api import copies
 from metaserver.api.conditions import without_pool
 from metaserver.api.convert import request_id_of, seconds_left
 from metaserver.api.rpc import ALL, CLUSTER_ADMINS, SERVERS, VIEWERS, Calls, rpc, to
+from metaserver.domain.cluster import log_awaits_enable
 from metaserver.domain.event_texts import Text
 from metaserver.domain.log_version import LOG_0_6
-from metaserver.features.access.commands import CreateKey, RevokeKey, need_key
+from metaserver.features.access.commands import CreateKey, EndToken, RevokeKey, need_key
 from metaserver.features.access.join_tokens import JoinTokens
-from metaserver.features.access.records import KeyRecord
+from metaserver.features.access.records import EndedToken, KeyRecord
 from metaserver.features.access.revoking import Revoking
 from metaserver.features.backups.commands.owners import orphans
 from metaserver.features.backups.rpc import orders_message
@@ -113,6 +115,20 @@ class KeyCalls(Calls):
             if asker and asker.key
             else pb.KeyInfo(role=Role.ADMIN)
         )
+
+    @rpc(to(*VIEWERS))  # Only the holder of a token knows its digest.
+    async def EndToken(self, request: pb.EndTokenRequest, _: Any) -> Empty:
+        if len(request.digest) != hashlib.sha256().digest_size:
+            raise InvalidError("A token is named by its SHA-256 digest.")
+        state = await self._replicator.read_barrier()
+        if state.log_version < LOG_0_6 and log_awaits_enable(state):
+            raise ConflictError(
+                "The cluster cannot end a token before its upgrade is complete.",
+                "Run `curve feature enable`, or revoke the token's key.",
+            )
+        token = EndedToken(request.digest, request.expires_at_ms)
+        await self._meta.change(EndToken(token, clock.now_ms()))
+        return Empty()
 
     @rpc(SERVERS)
     async def RecordRefusal(self, request: pb.RecordRefusalRequest, _: Any) -> Empty:

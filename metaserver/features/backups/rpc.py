@@ -7,8 +7,10 @@ key's pool themselves.
 from __future__ import annotations
 
 import asyncio
+import copy
 import re
 import secrets
+from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -21,11 +23,13 @@ from curve_py.errors import BusyError, ConflictError, InvalidError
 from curve_py.proto import keys_pb2
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.types import POLICY_MARK, URL_CHARACTERS_MAX
+from metaserver.adapters.sealing import seal_host_keys
 from metaserver.api.conditions import safe_remotes
 from metaserver.api.convert import check_reference, request_id_of
 from metaserver.api.rpc import CLUSTER_ADMINS, PROVISIONERS, VIEWERS, Calls, rpc, to
 from metaserver.domain.event_texts import Text
 from metaserver.domain.key_scope import forbid
+from metaserver.domain.log_version import LOG_0_6
 from metaserver.domain.state import MetaState
 from metaserver.domain.state_file import Capture
 from metaserver.domain.touches import SNAPSHOT, TASK, Touches
@@ -125,10 +129,17 @@ class BackupCalls(Calls):
             capture_id=capture_id, data=data[request.offset_bytes : end], more=end < len(data)
         )
 
+    def _without_secrets(self, state: MetaState) -> MetaState:
+        view, keyring = copy.copy(state), self._credential.keyring()
+        view.remembered, view.remembered_order = {}, deque()  # results, which a restore drops
+        if state.log_version >= LOG_0_6:  # An older metaserver could not open the keys.
+            view.exports = {i: seal_host_keys(keyring, e) for i, e in state.exports.items()}
+        return view
+
     async def _capture(self) -> int:
         stream = zstandard.ZstdCompressor(write_checksum=True).compressobj()
         pieces = []
-        for piece in Capture(await self._replicator.read_barrier()).slices():
+        for piece in Capture(self._without_secrets(await self._replicator.read_barrier())).slices():
             pieces.append(stream.compress(piece))
             await asyncio.sleep(0)
         await record_change(self._replicator, Text("metadata.read"))

@@ -31,7 +31,7 @@ from metaserver.features.restore.reconciling.layouts import Stated
 from metaserver.features.restore.reconciling.numbers import Numbers
 from metaserver.features.restore.reconciling.reconcile import reconcile
 from metaserver.features.restore.records import Difference, Restoration
-from metaserver.features.restore.sources import StoreCopies, forget_guesses, parse_backup
+from metaserver.features.restore.sources import StoreCopies, forget_guesses
 from metaserver.features.restore.surveyor import Surveyor
 from metaserver.service.event_origin import event_of
 from metaserver.service.metaserver import error_of
@@ -159,7 +159,7 @@ class MetadataRestore:
     ) -> tuple[MetaState, list[Difference], Survey]:
         """The state to start from, the report's lines about it, and the matching survey."""
         if order.backup:
-            state = await asyncio.to_thread(parse_backup, order.backup)
+            state = await asyncio.to_thread(self._copies.open_backup, order.backup)
             survey = await self._settled_survey(state)
             return state, await self._copies.revise_keys(state, survey, numbers.at_ms), survey
         state, origin, asked = await self._copies.newest(numbers.at_ms, may_be_empty=may_be_empty)

@@ -2,7 +2,7 @@
 
 Invariants: a copy is used only if no chunkserver that has reported holds a newer readable one. If a
 newer one is unreadable, it may have revoked any key, so the restored cluster has none. A backup
-gets its keys from the newest copy for the same reason.
+gets its keys and permissions from the newest copy for the same reason.
 Thread: the asyncio loop, with the parsing in worker threads.
 """
 
@@ -16,6 +16,7 @@ import zstandard
 
 from curve_py.access.keyring import Keyring
 from curve_py.errors import InvalidError
+from metaserver.adapters.sealing import unseal_host_keys
 from metaserver.domain.codec import CodecError
 from metaserver.domain.ports import UnreachableError
 from metaserver.domain.results import Reason, RefusedError
@@ -33,7 +34,7 @@ BACKUP_BYTES_MAX = 2 << 30  # after decompression
 _UNREADABLE = (CodecError, zstandard.ZstdError, ValueError, KeyError, TypeError)
 
 
-def parse_backup(backup: bytes) -> MetaState:
+def _parse_backup(backup: bytes) -> MetaState:
     """Raises InvalidError."""
 
     def pieces() -> Iterator[bytes]:
@@ -106,9 +107,17 @@ class StoreCopies:
         state.cluster = Cluster(cluster_id, self._cluster_name, at_ms)
         return state, [_NO_COPY, _keys_lost("No copy has the keys."), *unreadable], asked
 
+    def open_backup(self, backup: bytes) -> MetaState:
+        """Blocks, and raises InvalidError."""
+        state = _parse_backup(backup)
+        for export in list(state.exports.values()):
+            state.put_export(unseal_host_keys(self._keyring(), export))
+        return state
+
     async def revise_keys(self, backup: MetaState, survey: Survey, at_ms: int) -> list[Difference]:
         """Applies the revocations that a backup lacks. Raises RefusedError or UnreachableError."""
-        if not (survey.stores and (backup.keys or backup.join_tokens)):
+        has_keys = bool(backup.keys or backup.join_tokens)
+        if not survey.stores:
             return []
         stores = [seen.chunkserver for seen in survey.stores.values()]
         held = await self._surveyor.stamps(stores, self._gateway)
@@ -121,6 +130,8 @@ class StoreCopies:
             except _UNREADABLE:
                 continue
             await asyncio.to_thread(take_later_keys, backup, copy, at_ms)
+            return []
+        if not has_keys:
             return []
         void_keys(backup, at_ms)
         return [_keys_lost("No readable copy on the stores shows which keys were revoked later.")]

@@ -64,7 +64,7 @@ def restart_exports(state: MetaState) -> Iterator[Difference]:
         yield Difference(
             "export_restored",
             volume.name,
-            f"The export of '{volume.name}' admits the hosts that it had in the backup.",
+            f"The export of '{volume.name}' admits the hosts that it is last known to have had.",
             f"Check them with `curve gateway show {volume.name}`.",
         )
 
@@ -76,7 +76,7 @@ def restart_shares(state: MetaState, numbers: Numbers) -> Iterator[Difference]:
         yield Difference(
             "share_restored",
             name,
-            f"Share '{name}' has the networks, clients and claims that it had in the backup. The "
+            f"Share '{name}' has its last known networks and clients, and the backup's claims. The "
             "files of other claims stay.",
             f"Check them with `curve share show {name}`.",
         )
