@@ -437,10 +437,15 @@ def observe(directory):
         record("copyset show", "1.0")
         record("scrub start")
         record("scrub status")
+        # A new leader leaves out some metrics until it has listened for heartbeats.
+        metrics = f"http://{metaserver['http_address']}/metrics"
+        deadline = time.monotonic() + WAIT_SECONDS
+        while "curve_share_servers_up" not in fetch(metrics) and time.monotonic() < deadline:
+            time.sleep(0.2)
         session.scrape("metaserver", metaserver["http_address"])
         session.scrape("chunkserver", chunkserver["http_address"])
         change_servers(session)
-        record("pool create", "second", "--replicas", "1", "--copysets", "1")
+        record("pool create", "second", "--replicas", "1", "--copysets", "1", "--accept-risk")
         record("volume create", "w", "16MiB")
         publish(session, "w")
         record("volume delete", "w")
