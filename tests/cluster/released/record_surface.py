@@ -439,9 +439,7 @@ def observe(directory):
         record("scrub status")
         # A new leader leaves out some metrics until it has listened for heartbeats.
         metrics = f"http://{metaserver['http_address']}/metrics"
-        deadline = time.monotonic() + WAIT_SECONDS
-        while "curve_share_servers_up" not in fetch(metrics) and time.monotonic() < deadline:
-            time.sleep(0.2)
+        eventually(lambda: "curve_share_servers_up" in fetch(metrics), "all metrics are there")
         session.scrape("metaserver", metaserver["http_address"])
         session.scrape("chunkserver", chunkserver["http_address"])
         change_servers(session)
