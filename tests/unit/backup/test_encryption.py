@@ -76,7 +76,7 @@ def test_an_earlier_version_s_metadata_counts_too_and_is_searched_once(history, 
     assert Repository(history.url).recipient == key
 
 
-@pytest.mark.parametrize("planted", [OTHER.recipient, "nonsense", 5])
+@pytest.mark.parametrize("planted", [OTHER.recipient, "nonsense", 5], ids=["key", "text", "number"])
 def test_a_planted_key_gets_no_data_and_stops_no_restore(history, planted):
     snapshot = back_up(history)
     set_marker(history, recipient=planted)
