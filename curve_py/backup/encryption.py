@@ -49,8 +49,8 @@ def admit(repository: Repository, recipient: str, *, is_new: bool = False) -> No
     if found not in ("", UNKNOWN_KEY) and recipient not in (found, UNKNOWN_KEY):
         raise ConflictError(
             f"Repository {repository.url} encrypts for another key, {found}.",
-            "If that key is yours, give it. Otherwise use another prefix, or replace the key with "
-            "`curve repository update NAME --key-file FILE`.",
+            "If that key is yours, give it to this backup, schedule or policy. Otherwise use "
+            "another prefix, or replace the key: curve repository update NAME --key-file FILE",
         )
 
 

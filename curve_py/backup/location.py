@@ -62,6 +62,8 @@ def parse_location(text: str) -> Location:
     if scheme.lower() == "s3" and rest.startswith("//"):
         return _in_bucket(rest[2:])
     is_file_url = scheme.lower() == "file"
+    if is_file_url and "?" in rest:
+        raise InvalidError("A file URL takes no options.", "Omit them, or write ? as %3F.")
     path = unquote(re.sub("^//(localhost(?=/))?", "", rest)) if is_file_url else text
     if not path.startswith(("/", ".", "~")):
         more = " Only a running cluster knows the names of its repositories." * is_name(text)
@@ -77,7 +79,9 @@ def _in_bucket(text: str) -> Location:
             "An S3 URL begins with the name of a bucket, without a host or credentials.",
             f"{_EXAMPLES} Credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
         )
-    options = dict(parse_qsl(query, keep_blank_values=True))
+    options = dict(pairs := parse_qsl(query, keep_blank_values=True))
+    if len(options) < len(set(pairs)):
+        raise InvalidError("An option of the S3 URL has several values.", "Give one of them.")
     if unknown := sorted(options.keys() - _OPTIONS):
         raise InvalidError(
             f"An S3 URL has no option '{unknown[0]}'.", "Use endpoint, region or addressing."

@@ -113,5 +113,5 @@ def _needs(name: str, other: str) -> InvalidError:
 def truncated_error(name: str) -> CorruptError:
     return CorruptError(
         f"The image {name} is truncated: it refers to data beyond the end of the file.",
-        "Copy the image again. If it is complete, rewrite it with `qemu-img convert -O qcow2`.",
+        "Copy the image again. Do not convert it, which would turn the missing part into zeros.",
     )

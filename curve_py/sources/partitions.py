@@ -41,7 +41,7 @@ def partitions_of(disk: Source, head: bytes) -> list[Partition]:
     if any(kind == _PROTECTIVE for kind, _, _ in entries):
         sizes = (SMALL_SECTOR_BYTES, SECTOR_BYTES)
         return [each for size in sizes for each in _of_gpt(disk, head[size : 2 * size], size)]
-    found = []
+    found: list[Partition] = []
     for number, (kind, start, size) in enumerate(entries, 1):
         if kind in _EXTENDED:
             found += _logical(disk, start)

@@ -67,7 +67,7 @@ def backup_key(state: MetaState, remote: Remote) -> str:
     if own := resolved(state, remote).recipient:
         return own
     holder = key_holder(state, remote.url)
-    return holder.recipient if holder else ""
+    return holder.recipient if holder else remote.found_key
 
 
 def place_of(url: str) -> Location:

@@ -52,7 +52,7 @@ def holds(client, content) -> bool:
 def withhold_the_middle(request):
     """Keeps a load from finishing, but lets the command read both ends of the file."""
     first, last = map(int, request.headers["range"].removeprefix("bytes=").split("-"))
-    return Response(status_code=503) if last >= 5 * MIB and first < 12 * MIB else None
+    return Response(status_code=503) if last >= 5 * MIB and first < 11 * MIB else None
 
 
 @pytest.mark.parametrize("name", ["disk.raw", "disk.qcow2"])

@@ -150,6 +150,28 @@ def test_the_key_belongs_to_the_repository_under_any_name_or_url(cluster, key_fi
     names.delete("bare")
 
 
+def test_a_schedule_by_url_follows_the_key_and_keeps_it_without_the_name(
+    cluster, key_file, tmp_path
+):
+    root, url, names = cluster.root, str(tmp_path / "repository"), cluster.root.repositories()
+    create_key_file(later := tmp_path / "later")
+
+    def key_of(name):
+        return {e.name: e.backup.recipient for e in root.snapshots().schedules("by-url")}[name]
+
+    root.volumes().create("by-url", 1 << 20)
+    names.create("passing", url, key_file=key_file)
+    root.snapshots().schedule("by-url", "300d", 1, backup_to=url)
+    names.update("passing", key_file=later)
+    root.snapshots().schedule("by-url", "301d", 1, backup_to=url)
+    assert key_of("300d") == read_key(later).recipient
+    names.delete("passing")
+    assert key_of("301d") == read_key(later).recipient
+    with pytest.raises(ConflictError, match="encrypted so far"):
+        root.snapshots().schedule("by-url", "301d", 1, backup_to=str(tmp_path / "plain"))
+    root.volumes().delete("by-url")
+
+
 def test_a_refused_change_leaves_the_repository_s_key(cluster, s3, key_file):
     create(cluster, s3, "outer", bucket := s3.new_bucket())
     with pytest.raises(ConflictError, match="overlaps"):

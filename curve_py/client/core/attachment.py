@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 
 from curve_py.client.core.calls import Operation, Rpc, run
 from curve_py.discovery.place import own_place
-from curve_py.errors import ConflictError, CurveError
+from curve_py.errors import ConflictError, CurveError, InvalidError
 from curve_py.linux.process_age import is_running_since
 from curve_py.proto import meta_pb2 as pb
 from curve_py.qos import AttachmentQos
@@ -75,14 +75,16 @@ def attach_request(
     migrate: bool = False,
     node_id: str = "",
 ) -> pb.AttachVolumeRequest:
-    """The fields that every attach sets. The node agent sets more. Raises ConfigError."""
+    """The fields that every attach sets. The node agent sets more. Raises CurveError."""
+    if steal and migrate:
+        raise InvalidError("A migration takes the volume from nobody.", "Leave out `steal`.")
     place = own_place(node_id)
     return pb.AttachVolumeRequest(
         name=name,
         mode=MODE_TO_PROTO[mode],
         holder=holder or default_holder(),
         steal=steal,
-        refuse_when_attached=migrate or not steal,  # older metaservers know only this field
+        refuse_when_attached=not steal,  # older metaservers know only this field
         raw=raw,
         migrate=migrate,
         knows_sector_size=True,

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from curve_py import clock
 from curve_py.access import token_names
 from curve_py.access.token_names import BY_INIT, BY_KEYRING, BY_RESTORE, maker_of, token_name
+from curve_py.chart import by_place
 from curve_py.errors import NotFoundError, UnauthenticatedError
 from curve_py.proto.keys_pb2 import KeyInfo
 from metaserver.api.rpc import Calls
@@ -39,8 +40,8 @@ class JoinTokens(Calls):
         if self._replicator.awaits_restore:
             if maker != BY_RESTORE:
                 raise UnauthenticatedError(
-                    "Until the restore, only the token from `curve init --restore` admits hosts.",
-                    "Repeat that command to see one.",
+                    "Until the restore, only a token that was made for it admits hosts.",
+                    by_place("Repeat `curve init --restore` to see one.", "Restore first."),
                 )
             return
         state = await self._replicator.read_barrier()
@@ -82,7 +83,7 @@ def _makers(state: MetaState) -> dict[str, str]:
 
 
 def _digest(secret: bytes) -> bytes:
-    return hashlib.sha256(b"curve join token secret " + secret).digest()[:8]
+    return hashlib.sha256(b"curve token secret " + secret).digest()[:8]
 
 
 def _refusal(message: str) -> UnauthenticatedError:

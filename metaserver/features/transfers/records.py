@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from metaserver.domain.log_version import LOG_0_3, LOG_0_4, since
+from metaserver.domain.log_version import LOG_0_3, LOG_0_4, LOG_0_6, since
 
 ENDED_MAX = 200
 
@@ -34,6 +34,7 @@ class Owner:
 
 
 @since(LOG_0_4, "repository", "fixed_key")
+@since(LOG_0_6, "found_key")
 @since(LOG_0_3, "owner")
 @dataclass(frozen=True, slots=True)
 class Remote:
@@ -47,6 +48,7 @@ class Remote:
     owner: Owner | None = None  # of a backup; none is recorded before version 10 of the log
     repository: str = ""  # its name, which `url` then repeats; `secrets` has at most a data key
     fixed_key: bool = False  # of a mirror: it does not follow the repository's key
+    found_key: str = ""  # that a name had for this URL at the order; it outlasts that name
 
     @property
     def place(self) -> str:

@@ -10,7 +10,7 @@ from curve_py.backup.encryption import key_of
 from curve_py.backup.keys import new_key
 from curve_py.backup.layout import MARKER, UNKNOWN_KEY
 from curve_py.backup.repository import Repository
-from curve_py.errors import ConflictError
+from curve_py.errors import ConflictError, InvalidError
 from curve_py.mirror.documents import Site
 from curve_py.mirror.requests import enable_request
 from curve_py.mirror.store import MirrorStore
@@ -127,3 +127,9 @@ def test_a_plain_mirror_keeps_a_key_out(history):
     MirrorStore(history.repository, "m", None).publish("1" * 16, site, is_new=True)
     with pytest.raises(ConflictError, match="Mirror 'm'"):
         back_up(history, KEY)
+
+
+@pytest.mark.parametrize("url", ["file:///keyed?region=a", "s3://keyed?region=a&region=b"])
+def test_a_url_whose_options_would_be_dropped_is_refused(url):
+    with pytest.raises(InvalidError, match="option"):
+        Repository(url)

@@ -18,7 +18,7 @@ from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME
 from metaserver.features.volumes.records import Volume, check_not_standby
 
-_RESERVED_REMEDY = "Choose another key."
+_RESERVED_REMEDY = "Only Curve sets or removes it, so leave it out."
 
 
 def _reserved(keys: Iterable[str]) -> str | None:

@@ -279,7 +279,7 @@ async def servers(rpc, rest, url):
     ):
         await rpc(call)
     await rpc("EnableFeature", name="pruning")
-    await rpc("EndToken", digest=bytes(32), expires_at_ms=2**50)
+    await rest("DELETE /session")
     token_id = (await rpc("IssueJoinToken", valid_seconds=600)).token_id
     claim = {"node_id": "new", "public_key": bytes(range(32)), "token_id": token_id}
     await rpc("AdmitNode", check_only=True, **claim)
