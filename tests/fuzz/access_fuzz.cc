@@ -84,13 +84,20 @@ struct Server : io::Listener {
 // Alters one of the three flights of a connection. The last one carries the message.
 void tamper(size_t flight, View input) {
   const Access access(kSecret);
-  Tls dialer(kClaims, ticket_key(kSecret, kClaims)), acceptor(access);
+  const Route route{"10.0.0.1:1", "10.0.0.2:2"};
+  Tls dialer(kClaims, ticket_key(kSecret, kClaims), route), acceptor(access, route);
   Bytes message(100, std::byte{9}), plaintext(200);
   const iovec part{message.data(), message.size()};
   for (size_t i = 0; i < 3; ++i) {
     Tls &from = i == 1 ? acceptor : dialer, &to = i == 1 ? dialer : acceptor;
-    if (from.is_established() && !from.encrypt({&part, 1})) return;
-    const Bytes sent = altered(from.take_output(), i == flight ? input : View());
+    const View handshake = from.take_output();
+    Bytes output(handshake.begin(), handshake.end());
+    if (from.is_established()) {
+      const auto record = from.encrypt({&part, 1});
+      if (!record) return;
+      output.insert(output.end(), record->begin(), record->end());
+    }
+    const Bytes sent = altered(output, i == flight ? input : View());
     std::ranges::copy(sent, to.window().begin());
     to.received(sent.size());
     for (;;) {
@@ -128,7 +135,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const size_t kind = data[0] % 6;
   if (kind < 3) tamper(kind, input);
   if (kind == 3) Server().must_shut_out(hello_and_proof(input));
-  if (kind == 4) Server().must_shut_out(altered(Tls(kClaims, Key{}).take_output(), input));
+  if (kind == 4) Server().must_shut_out(altered(Tls(kClaims, Key{}, {}).take_output(), input));
   if (kind == 5) map_with_ticket(input);
   return 0;
 }
