@@ -58,9 +58,9 @@ async def prepare(
     client: AsyncMetaClient, backup: BackupClass, *, for_schedule: bool = False
 ) -> None:
     """Checks the URL, the credentials and the key, and creates the repository if it is missing."""
-    must_last = for_schedule and bool(backup.credentials.access_key_id)
+    keep = int(for_schedule and bool(backup.credentials.access_key_id))
     key, call = Key(backup.public_key) if backup.public_key else None, blocking_call(client)
-    await run(lambda: backup_target(backup.url, backup.credentials, key, 0, must_last, call=call))
+    await run(lambda: backup_target(backup.url, backup.credentials, key, keep=keep, call=call))
 
 
 async def find_complete(handle: BackupHandle, credentials: TransferSecrets) -> Description | None:
