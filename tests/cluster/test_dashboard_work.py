@@ -451,7 +451,7 @@ def test_pools_shares_and_the_trash(page, cluster):
     act(page, "Access files", "10.1.0.0/24")
     share = root.shares().get("files")
     assert (share.size_bytes, share.allowed_networks) == (1024 * MIB, ("10.1.0.0/24",))
-    root.volumes().create("small", MIB)
+    root.volumes().create("small", MIB // 2)
     follow(page, "Volumes")
     expect(row(page, "files")).to_contain_text("not served")
     expect(row(page, "files")).not_to_contain_text("detached")
@@ -465,7 +465,7 @@ def test_pools_shares_and_the_trash(page, cluster):
     follow(page, "Trash")
     act(page, "Restore small", "back")
     act(page, "Purge files", "files")
-    assert (root.volumes().get("back").size_bytes, list(root.trash().list())) == (MIB, [])
+    assert (root.volumes().get("back").size_bytes, list(root.trash().list())) == (MIB // 2, [])
 
 
 def test_the_dialogs_that_delete_name_the_claim(page, cluster):

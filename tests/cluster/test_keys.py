@@ -41,7 +41,7 @@ RPCS = {
         ListPools ListCopysets GetVolume HoldName ListNames""",
     "AaPpVv": """GetClusterStatus GetSecurity GetActivity GetVolumeUsage ListMetaservers ListTasks
         ListRepositories GetRepository UseRepository
-        ListPolicies ListProtection
+        ListPolicies ListProtection EndToken
         ListTransfers ListTrash ListNodes ListShares ListExports ScrubStores GetMirror
         ListMirrors GetHealth""",
     "APV": "ListEvents ListKeys",
@@ -81,7 +81,7 @@ ROUTES = {
     "AaPpVv": """get_status get_health get_activity list_pools list_chunkservers list_volumes
         list_repositories get_repository list_policies get_policy list_protection
         get_family get_volume get_volume_usage list_snapshots get_snapshot list_backups get_task
-        list_tasks list_shares get_share list_trash list_mirrors get_mirror get_session
+        list_tasks list_shares get_share list_trash list_mirrors get_mirror get_session end_session
         get_conditions list_metaservers""",
     "APV": "list_events",
     "AaPp": """create_volume delete_volume rename_volume resize_volume set_volume_qos clone_volume
@@ -196,7 +196,10 @@ def test_every_route_against_every_role(cluster, clients):
         for method, operation in methods.items():
             route = f"{method} {re.sub('{.*}', '999999', path.removeprefix('/api/v1'))}"
             statuses = {letter: send(route).status_code for letter, send in apis.items()}
-            assert set(statuses.values()) <= {200, 400, 403, 404}, route
+            assert set(statuses.values()) <= {200, 204, 400, 403, 404}, route
+            if route == "delete /session":
+                assert apis["V"]("GET /session").status_code == 401
+                apis = {letter: cluster.api(client) for letter, client in clients.items()}
             found[operation["operationId"]] = {each for each in apis if statuses[each] != 403}
     assert found == by_name(ROUTES)
     for letter in "AaPpVv":

@@ -34,6 +34,7 @@ def strict(module_directory):
     running = RunningCluster(module_directory("strict"))
     try:
         running.up("--strict", "--metaservers=1", "--chunkservers=1")
+        running.curve("security", "data-tls", "off")  # WirePeer speaks no TLS
         yield running
     finally:
         running.run("down", "--delete")
@@ -98,7 +99,8 @@ def test_a_ticket_reaches_only_its_volume_epoch_and_mode(scene):
     assert writer.read(0, 4096) == other.read(0, 4096) == DATA
 
     assert ask(as_writer, wire.WRITE, *writing)[0] == wire.OK
-    assert scene.open("mine", AttachMode.EXCLUSIVE).read(0, 512) == b"x" * 512
+    with scene.client.volumes().open("mine", steal=True) as thief:
+        assert thief.read(0, 512) == b"x" * 512
     assert ask(as_writer, wire.WRITE, *writing)[0] == wire.FENCED
 
 

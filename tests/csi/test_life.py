@@ -97,11 +97,9 @@ def test_whole_life(cluster: RunningCluster, make_node: Callable[..., CsiNode]) 
     os.kill(first.agent_worker, signal.SIGCONT)
     late.join()
     eventually(lambda: fails(target))
-    answer = first.call(
-        "NodeGetVolumeStats",
-        csi.NodeGetVolumeStatsRequest(volume_id=volume, volume_path=str(target)),
-    )
-    assert answer.volume_condition.abnormal
+    stats = csi.NodeGetVolumeStatsRequest(volume_id=volume, volume_path=str(target))
+    # The request fails in the agent's I/O thread, which tells the rest of the agent afterwards.
+    eventually(lambda: first.call("NodeGetVolumeStats", stats).volume_condition.abnormal)
     first.unmount(volume)
     first.unstage(volume)
     with pytest.raises(grpc.RpcError, match="not published"):

@@ -59,7 +59,9 @@ def test_the_host_directory_is_checked_only_where_servers_may_use_it(tmp_path, l
     report = tmp_path / "report"
     here = [f"--host-root={tmp_path}", f"--report-file={report}"]
     program = Path(sys.executable).with_name(check["command"][0])
-    ended = subprocess.run([program, *check["command"][1:], *check["args"], *here], check=False)
+    given = [*check["command"][1:], *check["args"]]
+    kept = [each for each in given if not each.startswith(("--host-root=", "--report-file="))]
+    ended = subprocess.run([program, *kept, *here], check=False)
     assert ended.returncode == (UNFIT if is_checked else 0)
     assert ("/mnt/curve is on a read-only" in report.read_text()) == is_checked
 

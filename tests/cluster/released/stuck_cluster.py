@@ -21,7 +21,7 @@ class StuckCluster(RunningCluster):
 
     def check_content(self) -> None:
         """Leaves out the slot of the write that hung, which may or may not have taken effect."""
-        with self.connect() as cluster, cluster.volumes().open("db") as db:
+        with self.connect() as cluster, cluster.volumes().open("db", steal=True) as db:
             for number in range(self._acknowledged - SLOTS + 2, self._acknowledged + 1):
                 offset, data = slot_of(number)
                 is_right = db.read(offset, SLOT_BYTES) == data

@@ -74,7 +74,7 @@ def check_writes_are_only_in_the_log(old, name, released, commands):
 
 def check_content(volumes, expected):
     for (name, start), content in expected.items():
-        with volumes.open(name) as volume:
+        with volumes.open(name, steal=name == "held") as volume:
             for at in range(0, len(content), MIB):
                 part = content[at : at + MIB]
                 is_right = volume.read(start + at, len(part)) == part

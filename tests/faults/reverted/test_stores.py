@@ -62,7 +62,8 @@ def test_a_reverted_majority_waits_for_the_operator(machines, cluster):
     with cluster.volumes().open("all") as fenced:
         fenced.write(0, OLD)
         machines.snapshot(*names)
-        write(cluster, "all", NEW)
+        with cluster.volumes().open("all", steal=True) as later:
+            later.write(0, NEW)
         cluster.snapshots().create("all@lost")
         machines.caught_up()
         machines.revert(*names)
