@@ -53,6 +53,7 @@ class AdminServicer(ChunkserverAdminServicer):
         self.topology_version = 0  # of the peers table set in this run
         self._newest_topology_version = 0  # it may still wait for the disk
         self.on_formed: Callable[[], None] = lambda: None  # called when copysets were formed
+        self.on_heartbeat_wanted: Callable[[], None] = lambda: None
 
     async def SetPeers(self, request: pb.SetPeersRequest, _: Any) -> pb.SetPeersResponse:
         self._check(request.header, request.store_id)
@@ -198,6 +199,11 @@ class AdminServicer(ChunkserverAdminServicer):
                 0 if c in elsewhere else size or 0 for c, size in zip(copysets, freed, strict=True)
             ],
         )
+
+    async def AskForHeartbeat(self, request: pb.AskForHeartbeatRequest, _: Any) -> common_pb2.Empty:
+        self._check(request.header, request.store_id)
+        self.on_heartbeat_wanted()
+        return common_pb2.Empty()
 
     async def GetStoreStatus(self, request: pb.GetStoreStatusRequest, _: Any) -> pb.StoreStatus:
         native = self._store.native

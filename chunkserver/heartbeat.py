@@ -7,6 +7,8 @@ nothing of replicas differs, and always in a large cluster, every second report 
 come often enough.
 After a start, and after copysets are formed, reports go more often for a moment, so that the
 metaservers learn the outcome of the elections without waiting for a whole interval.
+A report that the leader asks for is an additional one, and does not shift the regular ones.
+Otherwise all stores of a cluster would report at the same moments from then on.
 A chunkserver serves without any metaserver: whatever fails here is logged once and tried again.
 Thread: the asyncio loop.
 """
@@ -16,6 +18,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import math
 import os
 import socket
 from collections.abc import Callable
@@ -106,12 +109,19 @@ class Heartbeats:
         self._is_crowded = False  # the leader has asked for fewer reports
         self._whole_at = 0.0  # when the next whole one is due; monotonic seconds
         self._hurry_until = 0.0  # monotonic seconds
+        self._due_at = math.inf  # of the next regular report, by the loop's clock, once it is set
+        self._is_asked = False  # for a report that has not been begun yet
         self._woken = asyncio.Event()
         self._seen_mark = b""  # what the metaservers remember of the store (R19)
 
     def hurry(self) -> None:
         """Elections are about to happen: reports go at a short interval for a moment."""
         self._hurry_until = clock.monotonic() + _HURRY_SECONDS
+        self._woken.set()
+
+    def add_one(self) -> None:
+        """The leader waits for a report that shows the store as it is now, or later."""
+        self._is_asked = True
         self._woken.set()
 
     def readiness(self, of_store: Health) -> Health:
@@ -199,10 +209,14 @@ class Heartbeats:
         seconds = jittered(self._interval_seconds) if self._complaint else self._interval_seconds
         if clock.monotonic() < self._hurry_until:
             seconds = min(seconds, _HURRIED_INTERVAL_SECONDS)
-        self._woken.clear()
+        self._due_at = min(self._due_at, asyncio.get_running_loop().time() + seconds)
+        if not self._is_asked:
+            self._woken.clear()
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
+            async with asyncio.timeout_at(self._due_at):
                 await self._woken.wait()
+        if not self._is_asked:
+            self._due_at = math.inf
 
     def _complain(self, what: str, error: CurveError) -> None:
         if error.message != self._complaint:
@@ -232,12 +246,13 @@ class Heartbeats:
 
     async def beat(self) -> None:
         """One heartbeat. Raises CurveError."""
+        is_asked, self._is_asked = self._is_asked, False
         await self._seek_admission()
         if clock.monotonic() >= self._whole_at:
             self._held = None
         status = self._store.native.look()
         may_leave_out, self._may_leave_out = self._may_leave_out, False
-        if may_leave_out and (self._is_crowded or self._holds(status)):
+        if may_leave_out and not is_asked and (self._is_crowded or self._holds(status)):
             return
         if self._held is None or not await self._report(status, self._held):
             self._held = None
@@ -245,7 +260,8 @@ class Heartbeats:
             await self._register(_CALL_SECONDS)
             await self._seek_admission()
             await self._report(self._store.native.look(), None)
-        self._may_leave_out = self._interval_seconds <= _LEFT_OUT_SECONDS_MAX
+        is_frequent = self._interval_seconds <= _LEFT_OUT_SECONDS_MAX
+        self._may_leave_out = may_leave_out if is_asked else is_frequent
 
     def _holds(self, status: NativeStatus) -> bool:
         """The leader knows what matters of it."""

@@ -216,6 +216,7 @@ async def serve(
         if split_address(data_address)[0] not in ("127.0.0.1", "::1"):
             heartbeats.disk = detect_disk(settings.data)
         servicer.on_formed = heartbeats.hurry
+        servicer.on_heartbeat_wanted = heartbeats.add_one
         await heartbeats.enter(stop)
         if stop.is_set():
             return

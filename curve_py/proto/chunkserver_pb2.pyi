@@ -182,6 +182,14 @@ class CopysetOutcome(_message.Message):
     more_volume_count: int
     def __init__(self, applied_copyset_ids: _Optional[_Iterable[int]] = ..., not_leader: _Optional[_Iterable[_Union[CopysetLeaderHint, _Mapping]]] = ..., no_space_copyset_ids: _Optional[_Iterable[int]] = ..., refused_copyset_ids: _Optional[_Iterable[int]] = ..., working_copyset_ids: _Optional[_Iterable[int]] = ..., more_volume_count: _Optional[int] = ...) -> None: ...
 
+class AskForHeartbeatRequest(_message.Message):
+    __slots__ = ("header", "store_id")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    store_id: bytes
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ...) -> None: ...
+
 class GetStoreStatusRequest(_message.Message):
     __slots__ = ("header",)
     HEADER_FIELD_NUMBER: _ClassVar[int]

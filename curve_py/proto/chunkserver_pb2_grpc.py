@@ -161,6 +161,11 @@ class ChunkserverAdminStub:
                 request_serializer=curve__py_dot_proto_dot_activity__pb2.TakeIoCountersRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_activity__pb2.IoCounters.FromString,
                 _registered_method=True)
+        self.AskForHeartbeat = channel.unary_unary(
+                '/curve.v1.ChunkserverAdmin/AskForHeartbeat',
+                request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.AskForHeartbeatRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
 
 
 class ChunkserverAdminServicer:
@@ -341,6 +346,13 @@ class ChunkserverAdminServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def AskForHeartbeat(self, request, context):
+        """Makes the chunkserver send an additional heartbeat at once. The call does not wait for it.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_ChunkserverAdminServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -468,6 +480,11 @@ def add_ChunkserverAdminServicer_to_server(servicer, server):
                     servicer.TakeIoCounters,
                     request_deserializer=curve__py_dot_proto_dot_activity__pb2.TakeIoCountersRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_activity__pb2.IoCounters.SerializeToString,
+            ),
+            'AskForHeartbeat': grpc.unary_unary_rpc_method_handler(
+                    servicer.AskForHeartbeat,
+                    request_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.AskForHeartbeatRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -1145,6 +1162,33 @@ class ChunkserverAdmin:
             '/curve.v1.ChunkserverAdmin/TakeIoCounters',
             curve__py_dot_proto_dot_activity__pb2.TakeIoCountersRequest.SerializeToString,
             curve__py_dot_proto_dot_activity__pb2.IoCounters.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def AskForHeartbeat(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.ChunkserverAdmin/AskForHeartbeat',
+            curve__py_dot_proto_dot_chunkserver__pb2.AskForHeartbeatRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
             options,
             channel_credentials,
             insecure,

@@ -319,6 +319,10 @@ class GrpcChunkserverGateway:
         )
         await self._call(address, "SetLimits", request, _CALL_SECONDS)
 
+    async def ask_for_heartbeat(self, store: Chunkserver) -> None:
+        request = pb.AskForHeartbeatRequest(store_id=store.store_id)
+        await self._call(store.admin_address, "AskForHeartbeat", request, 1.0)
+
     async def take_io_counters(
         self, store: Chunkserver, by_copyset: ByCopyset | None = None
     ) -> IoCounters:

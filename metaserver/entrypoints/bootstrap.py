@@ -97,6 +97,7 @@ from metaserver.features.status.health_metrics import HealthMetrics
 from metaserver.features.status.lag_watch import LagWatch
 from metaserver.features.status.name_rpc import NameCalls
 from metaserver.features.status.operator_rpc import OperatorCalls
+from metaserver.features.status.roll_call import RollCall
 from metaserver.features.status.rpc import StatusCalls
 from metaserver.features.status.transfer_metrics import TransferMetrics
 from metaserver.features.transfers.rpc import TransferCalls
@@ -227,8 +228,9 @@ def assemble(
     lags = LagWatch(health, node)
     operator, devices = OperatorCalls(meta, credential), DeviceCalls(meta, credential)
     heard = gateways.heartbeats, shares.heartbeats
+    roll_call = RollCall(replicator, health, gateway.ask_for_heartbeat, heard)
     verdicts = HealthCalls(
-        meta, credential, settings.advertised, operator, *heard, lambda: servicer
+        meta, credential, settings.advertised, operator, *heard, roll_call, lambda: servicer
     )
     health_metrics = HealthMetrics(replicator, verdicts.evaluate)
     replicator.duties = [
@@ -243,6 +245,7 @@ def assemble(
         marks.commit,
         *recovery.all(),
         sampler.run,
+        roll_call.run,
         write_offs.begin_lossless,
         write_offs.carry_on,
         pools.keep_growing,

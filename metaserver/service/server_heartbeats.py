@@ -5,6 +5,10 @@ None of it is replicated: a new leader starts empty. Thread: the asyncio loop.
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
+import math
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
@@ -37,6 +41,8 @@ class ServerHeartbeats(Generic[Beat]):
     def __init__(self, failover_seconds: float, attention: Attention | None = None) -> None:
         self._attention = attention
         self.failover_seconds = failover_seconds
+        self._asked_since = -math.inf
+        self._held_polls: dict[asyncio.Event, None] = {}
         self.reset()
 
     def reset(self) -> None:
@@ -81,6 +87,27 @@ class ServerHeartbeats(Generic[Beat]):
         last = self.servers.get(name)
         is_heard = last is not None and (last.leaving or last.heard_at >= since)
         return not (is_heard or self.is_server_silent(name))
+
+    def ask(self, since: float) -> None:
+        """Ends the held polls of the servers that were not heard since then. A server polls again
+        at once, and that is its next heartbeat.
+        """
+        self._asked_since = max(self._asked_since, since)
+        for woken in self._held_polls:
+            woken.set()
+
+    def is_asked(self, name: str) -> bool:
+        last = self.servers.get(name)
+        return last is not None and last.heard_at < self._asked_since
+
+    @contextlib.contextmanager
+    def holding(self, woken: asyncio.Event) -> Iterator[None]:
+        """Lets `ask` set the event on which a held poll waits."""
+        self._held_polls[woken] = None
+        try:
+            yield
+        finally:
+            del self._held_polls[woken]
 
     def _is_silent(self, last: Heard | None) -> bool:
         heard_at = last.heard_at if last else 0.0

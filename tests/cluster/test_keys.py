@@ -75,7 +75,7 @@ RPCS = {
 CHUNKSERVER_RPCS = """SetPeers FormCopysets FenceVolume DeleteVolume GetStoreStatus JoinCopysets
     ChangeMembers RemoveReplica WriteOffMembers TransferLeader SetLimits Scrub CheckVolume
     TraceWrites GetVolumeSpace OpenStoreHeadroom EnableFeatures ChangeLayers ListLayerNames
-    ChangeIds ReadMetadataCopy WriteMetadataCopy
+    ChangeIds ReadMetadataCopy WriteMetadataCopy AskForHeartbeat
     GetSnapshotSpace DescribeCopyset TakeIoCounters GetKeyringState InstallKeyring"""
 ROUTES = {
     "AaPpVv": """get_status get_health get_activity list_pools list_chunkservers list_volumes

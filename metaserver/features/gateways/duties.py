@@ -191,9 +191,13 @@ class Gateways:
     async def _hold(self, name: str, seconds: float) -> None:
         changes = self._replicator.state.export_changes
         seen = changes[name]
-        with self._replicator.watches.everything() as changed, contextlib.suppress(TimeoutError):
+        with (
+            self._replicator.watches.everything() as changed,
+            self.heartbeats.holding(changed),
+            contextlib.suppress(TimeoutError),
+        ):
             async with asyncio.timeout(seconds):
-                while changes[name] == seen:
+                while changes[name] == seen and not self.heartbeats.is_asked(name):
                     await changed.wait()
                     changed.clear()
         self._replicator.require_leader()

@@ -266,8 +266,12 @@ class Shares:
                 if earlier is None or earlier.applied_version != report.applied_version:
                     self._wake([share])  # a client may be admitted now
         shares = assigned()
+
+        def has_news() -> bool:
+            return heartbeats.is_asked(node_id) or assigned() != shares
+
         if all(request.known_versions.get(s.volume_id) == s.version for s in shares):
-            await self._hold(node_id, lambda: assigned() != shares, _SERVER_POLL_SECONDS)
+            await self._hold(node_id, has_news, _SERVER_POLL_SECONDS)
         return assigned()
 
     async def _note_report(self, share: Share, report: pb.ShareReport) -> None:
@@ -311,7 +315,11 @@ class Shares:
         return routes
 
     async def _hold(self, node_id: str, has_news: Callable[[], bool], seconds: float) -> None:
-        with self._polls.watch(node_id) as woken, contextlib.suppress(TimeoutError):
+        with (
+            self._polls.watch(node_id) as woken,
+            self.heartbeats.holding(woken),
+            contextlib.suppress(TimeoutError),
+        ):
             async with asyncio.timeout(seconds):
                 while not has_news():
                     await woken.wait()

@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from typing import Any
 
+from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.client.core.calls import run_async
 from curve_py.client.status import health
@@ -35,11 +36,14 @@ from metaserver.features.shares.heartbeats import ShareHeartbeats
 from metaserver.features.status import exporters
 from metaserver.features.status.device_rpc import attached_agents
 from metaserver.features.status.operator_rpc import OperatorCalls
+from metaserver.features.status.roll_call import RollCall
 from metaserver.service.health import DOWN_AFTER_SECONDS
-from metaserver.service.passes import until
 
 _log = logging.getLogger(__name__)
-_LOOK_SECONDS = 0.2  # each look visits all stores, and every open dashboard keeps asking
+# Each look visits all stores, and every open dashboard keeps asking. The pause between two looks
+# therefore grows with the cluster, and with the time for which a server has not answered.
+_LOOK_SECONDS_MIN, _LOOK_SECONDS_MAX = 0.003, 0.2
+_LOOK_SECONDS_PER_STORE = 0.0002
 
 
 class _OwnClient(AsyncMetaClient):
@@ -72,6 +76,7 @@ class HealthCalls(Calls):
     _operator: OperatorCalls
     _gateways: GatewayHeartbeats
     _shares: ShareHeartbeats
+    _roll_call: RollCall
     _servicer: Callable[[], Servicer]  # it is composed later, and includes these calls
 
     @rpc(VIEWERS)
@@ -87,18 +92,15 @@ class HealthCalls(Calls):
         return report_message(report)
 
     async def evaluate(self, *, is_requested: bool = False) -> HealthReport:
-        """Raises CurveError if this node does not lead, and TimeoutError. Only a request waits for
-        new heartbeats and for elections in copysets, because alerts have their own delays.
+        """Raises CurveError if this node does not lead, and TimeoutError. Only a request asks for
+        new heartbeats and waits for elections in copysets, because alerts have their own delays.
         """
         self._replicator.require_leader()
         since = self._meta.health.live().now if is_requested else -math.inf
         async with asyncio.timeout(HEALTH_SECONDS - 1):
-            is_heard = await until(
-                self._replicator,
-                lambda: self._has_evidence(since),
-                DOWN_AFTER_SECONDS + 1,
-                _LOOK_SECONDS,
-            )
+            if is_requested:
+                self._roll_call.ask(since)
+            is_heard = await self._await_evidence(since)
             unheard = [] if is_heard else list(self._awaited(since))
             async with _OwnClient(self._grpc_address, self._credential, self._servicer()) as client:
                 operation = health.survey(HEALTH_SECONDS, waits_for_elections=is_requested)
@@ -109,6 +111,18 @@ class HealthCalls(Calls):
             report = await asyncio.to_thread(diagnose, survey)
         self._replicator.require_leader()
         return report
+
+    async def _await_evidence(self, since: float) -> bool:
+        """Whether it came in time. Raises CurveError if the leadership ends."""
+        began = clock.monotonic()
+        least_seconds = _LOOK_SECONDS_MIN + _LOOK_SECONDS_PER_STORE * len(self._state.chunkservers)
+        while not self._has_evidence(since):
+            waited_seconds = clock.monotonic() - began
+            if waited_seconds >= DOWN_AFTER_SECONDS + 1:
+                return False
+            await asyncio.sleep(min(least_seconds + waited_seconds / 4, _LOOK_SECONDS_MAX))
+            self._replicator.require_leader()
+        return True
 
     def _has_evidence(self, since: float) -> bool:
         """Whether all that serves I/O was heard, or a store is known not to be up."""

@@ -362,3 +362,10 @@ def test_a_host_is_missed_only_if_it_went_with_its_gateway(fault, end):
     else:
         exports = {1: Export(1, paths=export.paths)} if end == "disallowed" else {}
     assert lost() == []
+
+
+async def test_a_verdict_ends_the_held_poll_of_a_gateway(bed, monkeypatch):
+    await bed.start("a")
+    monkeypatch.setattr("metaserver.features.gateways.duties._POLL_SECONDS", 60)
+    await asyncio.sleep(1)
+    assert await bed.codes() == []

@@ -240,6 +240,16 @@ async def test_servers_are_counted_without_gaps_while_there_is_no_share(cluster)
         await asyncio.sleep(2)
 
 
+async def test_a_verdict_ends_the_held_poll_of_a_share_server(cluster, monkeypatch):
+    await cluster.ready()
+    await Node(cluster, 1).take(await create(cluster))
+    await asyncio.sleep(2)
+    monkeypatch.setattr("metaserver.features.shares.duties._SERVER_POLL_SECONDS", 60)
+    await asyncio.sleep(1)
+    report = await cluster.call("GetHealth", GetHealthRequest())
+    assert "share_not_served" not in [each.code for each in report.findings]
+
+
 async def test_the_first_verdict_after_the_server_has_died_names_its_share(cluster):
     await cluster.ready()
     node = Node(cluster, 1)
