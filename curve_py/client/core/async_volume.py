@@ -48,9 +48,9 @@ class AsyncVolume(VolumeBase):
 
     async def read(self, offset: int, size: int) -> bytes:
         """Returns `size` bytes from `offset`."""
-        buffer = bytearray(size)
-        await self.readinto(offset, buffer)
-        return bytes(buffer)
+        result = self._new_result(size)
+        await self.readinto(offset, result.getbuffer())
+        return result.getvalue()
 
     async def readinto(self, offset: int, buffer: Buffer) -> int:
         """Fills a writable buffer from `offset`, without a copy, and returns its size."""

@@ -73,9 +73,9 @@ class Volume(VolumeBase):
 
     def read(self, offset: int, size: int) -> bytes:
         """Returns `size` bytes from `offset`."""
-        buffer = bytearray(size)
-        self.readinto(offset, buffer)
-        return bytes(buffer)
+        result = self._new_result(size)
+        self.readinto(offset, result.getbuffer())
+        return result.getvalue()
 
     def readinto(self, offset: int, buffer: Buffer) -> int:
         """Fills a writable buffer from `offset`, without a copy, and returns its size."""

@@ -6,6 +6,8 @@ Both classes pass their I/O to the native client. They differ in how they wait f
 
 from __future__ import annotations
 
+import io
+
 from curve_py.client.core.attachment import Attached
 from curve_py.client.core.native import FLUSH, VolumeNode
 from curve_py.errors import ClosedError, CurveError, FencedError, InvalidError, NotFoundError
@@ -78,6 +80,11 @@ class VolumeBase:
     def _status_bytes(offset: int, size: int, end: int) -> int:
         """The core counts whole sectors, also where the volume ends inside one."""
         return round_to_sectors(size) if offset + size == end else size
+
+    @staticmethod
+    def _new_result(size: int) -> io.BytesIO:
+        """A BytesIO lends its bytes for writing, and afterwards returns them without a copy."""
+        return io.BytesIO(bytes(size))
 
     @staticmethod
     def _new_bitmap(size: int) -> bytearray:
