@@ -14,20 +14,30 @@ WINDOW_BYTES = 1024**2  # the loader reads whole, aligned windows
 ZERO_BLOCK = bytes(BLOCK_BYTES)
 
 
-def block_runs(data: bytes | bytearray) -> Iterator[tuple[int, memoryview, bool]]:
-    """Cuts the data into runs of blocks, and yields each as (offset, content, is_zero)."""
+def block_runs(data: bytes | bytearray, offset: int = 0) -> Iterator[tuple[int, memoryview, bool]]:
+    """Cuts data that belongs at `offset` into runs of blocks, and yields each as (its start in the
+    data, content, is_zero).
+    """
 
-    def is_zero(offset: int) -> bool:
-        return data.startswith(ZERO_BLOCK[: len(data) - offset], offset)
+    def is_zero(start: int) -> bool:
+        first = max(0, start)
+        return data.startswith(ZERO_BLOCK[: min(len(data), start + BLOCK_BYTES) - first], first)
 
-    for zero, run in groupby(range(0, len(data), BLOCK_BYTES), is_zero):
-        offsets = list(run)
-        yield offsets[0], memoryview(data)[offsets[0] : offsets[-1] + BLOCK_BYTES], zero
+    for zero, run in groupby(range(-(offset % BLOCK_BYTES), len(data), BLOCK_BYTES), is_zero):
+        starts = list(run)
+        first = max(0, starts[0])
+        yield first, memoryview(data)[first : starts[-1] + BLOCK_BYTES], zero
 
 
 def write_sparse(descriptor: int, offset: int, data: bytes | bytearray) -> None:
     """Writes the blocks that are not zero. Blocks, and raises OSError."""
-    for start, run, is_zero in block_runs(data):
-        written = len(run) if is_zero else 0
-        while written < len(run):
-            written += os.pwrite(descriptor, run[written:], offset + start + written)
+    for start, run, is_zero in block_runs(data, offset):
+        if not is_zero:
+            write_all(descriptor, offset + start, run)
+
+
+def write_all(descriptor: int, offset: int, data: memoryview) -> None:
+    """Blocks, and raises OSError."""
+    written = 0
+    while written < len(data):
+        written += os.pwrite(descriptor, data[written:], offset + written)

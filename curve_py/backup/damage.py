@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping
 
 from curve_py.backup.documents import Segment
 from curve_py.backup.layout import Backup
-from curve_py.backup.reader import BackupReader, runs_of
+from curve_py.backup.reader import BackupReader, steps_of
 from curve_py.backup.repository import Repository
 from curve_py.errors import CorruptError
 
@@ -50,8 +50,8 @@ def mark_affected(repository: Repository, backup: Backup, flaws: Flaws) -> dict[
 
 def _fails(reader: BackupReader, number: int, names: Collection[str]) -> bool:
     try:
-        for run in runs_of(frame for frame in reader.frames(number) if frame.pack in names):
-            reader.fetch(run)
+        for step in steps_of(number, (f for f in reader.frames(number) if f.pack in names)):
+            reader.fetch(step.frames)
     except CorruptError:
         return True
     return False

@@ -24,6 +24,7 @@ SEGMENT_WINDOWS = 1024
 SEGMENT_BYTES = SEGMENT_WINDOWS * WINDOW_BYTES
 # A manifest takes about 125 bytes and 4 values for each segment with data.
 SEGMENTS_MAX = 128 * 1024
+SMALL_INDEX_FRAMES = 2 * SEGMENT_WINDOWS  # which take about 1 MiB of memory
 DOCUMENT_BYTES_MAX = 24 * 1024**2  # decompressed
 _EXPANSION_MAX = 64  # Most of a large document is checksums, which compress to a half.
 _VALUES_MAX = 6 * SEGMENTS_MAX
@@ -144,6 +145,10 @@ class Segment(NamedTuple):
     name: _DataName  # of its index
     sha256: str
     blocks: _Count  # that are live
+
+    @property
+    def has_small_index(self) -> bool:
+        return self.blocks <= SMALL_INDEX_FRAMES  # each frame has a live block
 
 
 class Encryption(BaseModel):

@@ -15,6 +15,7 @@ from curve_py.errors import ClosedError
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 STEP_BYTES_MAX = 8 * WINDOW_BYTES
+SMALL_THREADS = 24
 
 
 def in_order(
@@ -22,24 +23,37 @@ def in_order(
     items: Iterable[Item],
     thread_count: int = 8,
     throttle: Throttle | None = None,
+    is_small: Callable[[Item], bool] = lambda _item: False,
 ) -> Generator[Result]:
     """Like `map`, on threads. Unlike `Executor.map`, it takes only a few items ahead.
 
-    At its end it stops `throttle`, so that Ctrl-C does not wait for threads that are held back.
+    A small item needs little memory and mostly waits for a round trip, so more of those run at
+    once. If it ends early, it stops `throttle`, so that Ctrl-C does not wait for threads that are
+    held back.
     """
-    running: deque[Future[Result]] = deque()
-    threads = ThreadPoolExecutor(thread_count)
+    running: deque[tuple[Future[Result], bool]] = deque()
+    threads, small_threads = ThreadPoolExecutor(thread_count), ThreadPoolExecutor(SMALL_THREADS)
+
+    def is_full() -> bool:
+        large_count = sum(not small for _, small in running)
+        return large_count >= 2 * thread_count or len(running) - large_count >= 2 * SMALL_THREADS
+
     try:
         for item in items:
-            running.append(threads.submit(work, item))
-            if len(running) >= 2 * thread_count:
-                yield running.popleft().result()
+            small = is_small(item)
+            running.append(((small_threads if small else threads).submit(work, item), small))
+            while is_full():
+                yield running.popleft()[0].result()
         while running:
-            yield running.popleft().result()
-    finally:
+            yield running.popleft()[0].result()
+    except BaseException:
         if throttle is not None:
             throttle.stopped.set()
+        raise
+    finally:
+        small_threads.shutdown(wait=False, cancel_futures=True)
         threads.shutdown(cancel_futures=True)
+        small_threads.shutdown()
 
 
 class Throttle:

@@ -18,7 +18,7 @@ from curve_py.backup.damage import Flaws
 from curve_py.backup.documents import Manifest, Segment
 from curve_py.backup.layout import Backup
 from curve_py.backup.objects import STANDARD_CLASS
-from curve_py.backup.parallel import in_order
+from curve_py.backup.parallel import SMALL_THREADS, in_order
 from curve_py.backup.repository import Repository
 from curve_py.errors import CorruptError, NotFoundError
 
@@ -92,7 +92,7 @@ def find_flaws(repository: Repository, backup: Backup, manifest: Manifest) -> Fl
     def is_held(pack: _Pack) -> bool:
         return repository.holds(backup.data_key(pack.name), pack.end)
 
-    found = in_order(packs_of, manifest.segments.values())
+    found = in_order(packs_of, manifest.segments.values(), SMALL_THREADS)
     for (number, segment), ends in zip(manifest.segments.items(), found, strict=True):
         if ends is None:
             flaws[number].append(segment.name)

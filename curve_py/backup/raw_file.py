@@ -16,10 +16,10 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from pathlib import Path
 
-from curve_py.backup.blocks import Range, write_sparse
+from curve_py.backup.blocks import Range, write_all
 from curve_py.backup.documents import SEGMENT_BYTES, checksum
 from curve_py.backup.parallel import Throttle, in_order
-from curve_py.backup.reader import BackupReader
+from curve_py.backup.reader import BackupReader, Step, ranges_of
 from curve_py.errors import BusyError, CorruptError, ExistsError
 from curve_py.files import sync_folder
 
@@ -60,24 +60,27 @@ class RawFile:
             os.ftruncate(self._descriptor, 0)
             os.ftruncate(self._descriptor, reader.size_bytes)
 
-        def windows() -> Iterator[Range]:
-            for number in sorted(n for n in reader.segments if n >= start // SEGMENT_BYTES):
-                try:
-                    yield from (each for each in reader.segment_ranges(number) if sum(each) > start)
-                except tolerated:
-                    first = number * SEGMENT_BYTES
-                    skipped.append((first, min(SEGMENT_BYTES, reader.size_bytes - first)))
+        def skip_index(number: int, _error: CorruptError) -> None:
+            first = number * SEGMENT_BYTES
+            skipped.append((first, min(SEGMENT_BYTES, reader.size_bytes - first)))
 
-        def copy(window: Range) -> int:
-            throttle.admit(window[1])
+        def copy(step: Step) -> int:
+            throttle.admit(step.size_bytes)
             try:
-                write_sparse(self._descriptor, window[0], reader.read(*window))
+                self._copy(step)
             except tolerated:
-                skipped.append(window)
-            return sum(window)
+                skipped.extend(self._salvage(step))
+            return min(step.done_bytes, reader.size_bytes)
 
+        steps = reader.steps(
+            start,
+            throttle.step_bytes,
+            skip_index=skip_index if skip_damaged else None,
+            throttle=throttle,
+        )
+        ends = in_order(copy, steps, throttle=throttle, is_small=Step.is_small)
         saved_at = time.monotonic()
-        with closing(in_order(copy, windows(), throttle=throttle)) as ends:
+        with closing(steps), closing(ends):
             for end in ends:
                 if not skipped:  # a later run must meet the damage again, and report it
                     self.done_bytes = end
@@ -87,7 +90,7 @@ class RawFile:
                 progress(end, reader.size_bytes)
         self._finish()
         progress(reader.size_bytes, reader.size_bytes)
-        return sorted(skipped)
+        return _joined(skipped)
 
     def close(self) -> None:
         with suppress(OSError):  # the error that has ended the writing says more
@@ -96,6 +99,19 @@ class RawFile:
             elif not self._is_whole:
                 self._partial.unlink()
         os.close(self._descriptor)
+
+    def _copy(self, step: Step) -> None:
+        for offset, data in self._reader.pieces(step, self._reader.size_bytes):
+            write_all(self._descriptor, offset, data)
+
+    def _salvage(self, step: Step) -> Iterator[Range]:
+        """Copies the intact frames of a damaged pack, and yields the ranges of the others."""
+        for frame in step.frames:
+            try:
+                self._copy(step._replace(frames=[frame]))
+            except CorruptError:
+                lost = ranges_of(step.offset_of(frame), frame.live, self._reader.size_bytes)
+                yield from ((offset, size) for _, offset, size in lost)
 
     def _lock(self) -> None:
         found = os.fstat(self._descriptor)
@@ -127,3 +143,13 @@ class RawFile:
         os.rename(self._partial, self._path)
         self._is_whole = True
         sync_folder(self._path.parent)
+
+
+def _joined(ranges: list[Range]) -> list[Range]:
+    joined: list[Range] = []
+    for offset, size in sorted(ranges):
+        if joined and sum(joined[-1]) == offset:
+            joined[-1] = joined[-1][0], joined[-1][1] + size
+        else:
+            joined.append((offset, size))
+    return joined

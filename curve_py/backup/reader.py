@@ -1,5 +1,8 @@
 """Reads the content of a backup. Every frame is checked before any of its bytes is used.
 
+Restores, mirrors and verifications read pack by pack, in *steps* of one request each. `read` serves
+a client that waits for one place, and asks every pack that has a part of it.
+
 Calls block. Several threads may share a reader.
 """
 
@@ -7,22 +10,50 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from functools import lru_cache
+from typing import NamedTuple
 
-from curve_py.backup import documents
+from curve_py.backup import age, documents
 from curve_py.backup.blocks import WINDOW_BYTES, Range
-from curve_py.backup.documents import SEGMENT_BYTES, SEGMENT_WINDOWS, Frame, Manifest, blocks_of
+from curve_py.backup.documents import SEGMENT_BYTES, SEGMENT_WINDOWS, Frame, Manifest
 from curve_py.backup.keys import Key, decrypt, parse_key
 from curve_py.backup.layout import Backup
 from curve_py.backup.named import BoundName
-from curve_py.backup.parallel import in_order
+from curve_py.backup.parallel import STEP_BYTES_MAX, Throttle, in_order
 from curve_py.backup.repository import Repository
 from curve_py.backup.unreadable import UnreadableError
 from curve_py.errors import CorruptError, NotFoundError, UnavailableError
 from curve_py.types import BLOCK_BYTES
 
 _INDEXES_CACHED = 8
+_INDEX_THREADS = 4
+Piece = tuple[int, memoryview]  # an offset in the volume, and the content there
+
+
+class Step(NamedTuple):
+    """Frames of one pack, in the order in which they are stored."""
+
+    segment: int
+    frames: list[Frame]
+    done_bytes: int = 0  # this step and the earlier ones hold all data below this offset
+
+    @property
+    def offset(self) -> int:
+        """Of its first window."""
+        return self.offset_of(min(self.frames))
+
+    @property
+    def size_bytes(self) -> int:
+        return sum(frame.live.bit_count() for frame in self.frames) * BLOCK_BYTES
+
+    def is_small(self) -> bool:
+        return (
+            self.frames[-1].offset + self.frames[-1].length - self.frames[0].offset < WINDOW_BYTES
+        )
+
+    def offset_of(self, frame: Frame) -> int:
+        return _window_offset(self.segment, frame)
 
 
 def data_key_of(manifest: Manifest, key: Key | None, name: BoundName | None = None) -> Key | None:
@@ -47,43 +78,76 @@ class BackupReader:
         self._repository = repository
         self._backup = backup
         self._data_key = data_key
-        self._index_lock = threading.Lock()  # so that threads do not all fetch the same index
+        # Threads that need the same index wait for one download.
+        self._index_locks = [threading.Lock() for _ in range(_INDEXES_CACHED)]
         self._cached_windows = lru_cache(_INDEXES_CACHED)(self._fetch_windows)
+
+    def steps(
+        self,
+        offset: int = 0,
+        step_bytes: int = STEP_BYTES_MAX,
+        *,
+        is_needed: Callable[[int], bool] = lambda _window_offset: True,
+        skip_index: Callable[[int, CorruptError], None] | None = None,
+        throttle: Throttle | None = None,
+    ) -> Generator[Step]:
+        """Plans the reading of all data from `offset` on, and fetches the indexes ahead.
+
+        `skip_index` gets the segment and the error of a damaged index, which otherwise raises.
+        `throttle` is stopped if this ends early.
+        """
+
+        def plan(number: int) -> list[Step]:
+            try:
+                frames = self.frames(number)
+            except CorruptError as error:
+                if skip_index is None:
+                    raise
+                skip_index(number, error)
+                return []
+            starts = ((frame, _window_offset(number, frame)) for frame in frames)
+            needed = (f for f, at in starts if at + WINDOW_BYTES > offset and is_needed(at))
+            return steps_of(number, needed, step_bytes)
+
+        numbers = sorted(n for n in self.segments if n >= offset // SEGMENT_BYTES)
+        plans = in_order(plan, numbers, _INDEX_THREADS, throttle, self.has_small_index)
+        with contextlib.closing(plans):
+            for steps in plans:
+                yield from steps
+
+    def has_small_index(self, number: int) -> bool:
+        return number not in self.segments or self.segments[number].has_small_index
+
+    def pieces(self, step: Step, end: int) -> Iterator[Piece]:
+        """The runs of live blocks, cut off at `end`. It decodes one frame at a time."""
+        with self.noting_flaw(step.segment, step.frames[0].pack):
+            for frame, stored in self.fetch(step.frames):
+                blocks = memoryview(self.decode(frame, stored))
+                for first, offset, size in ranges_of(step.offset_of(frame), frame.live, end):
+                    place = (frame.stored & ((1 << first) - 1)).bit_count()
+                    yield offset, blocks[place * BLOCK_BYTES :][:size]
 
     def data_ranges(self, offset: int) -> Iterator[Range]:
         for number in sorted(n for n in self.segments if n >= offset // SEGMENT_BYTES):
-            yield from (each for each in self.segment_ranges(number) if sum(each) > offset)
-
-    def segment_ranges(self, number: int) -> Iterator[Range]:
-        """The windows of one segment that hold data."""
-        for window in sorted(self._windows(number)):
-            start = number * SEGMENT_BYTES + window * WINDOW_BYTES
-            if start < self.size_bytes:
-                yield start, min(WINDOW_BYTES, self.size_bytes - start)
+            for window in sorted(self._windows(number)):
+                start = number * SEGMENT_BYTES + window * WINDOW_BYTES
+                if offset - WINDOW_BYTES < start < self.size_bytes:
+                    yield start, min(WINDOW_BYTES, self.size_bytes - start)
 
     def read(self, offset: int, size: int) -> bytearray:
         first, end = offset // WINDOW_BYTES, -(-(offset + size) // WINDOW_BYTES)
         content = bytearray((end - first) * WINDOW_BYTES)
-        starts = {
-            frame: (window - first) * WINDOW_BYTES
-            for window in range(first, end)
-            for frame in self._windows(window // SEGMENT_WINDOWS).get(window % SEGMENT_WINDOWS, ())
-        }
+        frames: dict[int, list[Frame]] = {}
+        for number, window in (divmod(each, SEGMENT_WINDOWS) for each in range(first, end)):
+            frames.setdefault(number, []).extend(self._windows(number).get(window, ()))
 
-        def fill(run: list[Frame]) -> None:
-            number = (first + starts[run[0]] // WINDOW_BYTES) // SEGMENT_WINDOWS
-            with self.noting_flaw(number, run[0].pack):
-                for frame, stored in self.fetch(run):
-                    put(frame, memoryview(self.decode(frame, stored)))
+        def fill(step: Step) -> None:
+            for start, data in self.pieces(step, offset + size):
+                at = start - first * WINDOW_BYTES
+                content[at : at + len(data)] = data
 
-        def put(frame: Frame, blocks: memoryview) -> None:
-            for place, block in enumerate(blocks_of(frame.stored)):
-                if frame.live >> block & 1:
-                    at = starts[frame] + block * BLOCK_BYTES
-                    content[at : at + BLOCK_BYTES] = blocks[place * BLOCK_BYTES :][:BLOCK_BYTES]
-
-        runs = runs_of(starts)
-        list(in_order(fill, runs, 4) if len(runs) > 1 else map(fill, runs))
+        steps = [step for number, found in frames.items() for step in steps_of(number, found)]
+        list(in_order(fill, steps, 4) if len(steps) > 1 else map(fill, steps))
         del content[: offset % WINDOW_BYTES], content[size:]
         return content
 
@@ -106,7 +170,9 @@ class BackupReader:
     def decode(self, frame: Frame, stored: bytes) -> bytes:
         key = self._backup.data_key(frame.pack)
         if self._data_key is not None:
-            stored = decrypt(stored, self._data_key, f"The object {key}")
+            plain = age.decrypt(stored, self._data_key.identities)
+            # pyrage reads any other kind of age file, or raises the error.
+            stored = plain or decrypt(stored, self._data_key, f"The object {key}")
         blocks = documents.decompress(stored, key, WINDOW_BYTES)
         if len(blocks) != frame.stored.bit_count() * BLOCK_BYTES:
             raise documents.corrupt(key)
@@ -132,7 +198,7 @@ class BackupReader:
         self.flaws.setdefault(number, set()).add(name)
 
     def _windows(self, number: int) -> dict[int, list[Frame]]:
-        with self._index_lock:
+        with self._index_locks[number % _INDEXES_CACHED]:
             return self._cached_windows(number)
 
     def _fetch_windows(self, number: int) -> dict[int, list[Frame]]:
@@ -164,9 +230,29 @@ def missing_as_away() -> Iterator[None]:
         raise UnavailableError(error.message, error.remedy) from None
 
 
-def runs_of(frames: Iterable[Frame]) -> list[list[Frame]]:
-    """Groups the frames by pack, each group in the order in which it is stored."""
-    by_pack: dict[str, list[Frame]] = {}
-    for frame in sorted(frames, key=lambda frame: frame.offset):
-        by_pack.setdefault(frame.pack, []).append(frame)
-    return list(by_pack.values())
+def steps_of(number: int, frames: Iterable[Frame], step_bytes: int = STEP_BYTES_MAX) -> list[Step]:
+    """Groups frames of one segment by pack, and orders the groups by their first windows."""
+    groups: list[list[Frame]] = []
+    size_bytes = 0
+    for frame in sorted(frames, key=lambda frame: (frame.pack, frame.offset)):
+        if not groups or groups[-1][0].pack != frame.pack or size_bytes >= step_bytes:
+            groups.append([])
+            size_bytes = 0
+        groups[-1].append(frame)
+        size_bytes += frame.live.bit_count() * BLOCK_BYTES
+    groups.sort(key=min)
+    ends = [_window_offset(number, min(group)) for group in groups[1:]]
+    ends.append((number + 1) * SEGMENT_BYTES)
+    return [Step(number, group, end) for group, end in zip(groups, ends, strict=False)]
+
+
+def ranges_of(window_offset: int, mask: int, end: int) -> Iterator[tuple[int, int, int]]:
+    """The first block, the offset and the size of each run of the mask, cut off at `end`."""
+    for first, after in documents.block_ranges(mask):
+        offset = window_offset + first * BLOCK_BYTES
+        if (size := min((after - first) * BLOCK_BYTES, end - offset)) > 0:
+            yield first, offset, size
+
+
+def _window_offset(number: int, frame: Frame) -> int:
+    return number * SEGMENT_BYTES + frame.window * WINDOW_BYTES

@@ -5,19 +5,17 @@ Calls block and raise CurveError.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import closing, suppress
 
 from curve_py.backup.damage import Flaws, mark_affected
-from curve_py.backup.documents import Frame
 from curve_py.backup.keys import Key
 from curve_py.backup.layout import BEGUN, DAMAGED, Backup
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.parallel import Throttle, in_order
-from curve_py.backup.reader import BackupReader, data_key_of, runs_of
+from curve_py.backup.reader import BackupReader, Step, data_key_of
 from curve_py.backup.repository import Repository, check_complete
 from curve_py.errors import ConflictError, CorruptError, CurveError
-from curve_py.types import BLOCK_BYTES
 
 _UNRECORDED = (
     "This damage could be recorded neither in the repository nor in the volume's cluster, so new "
@@ -33,7 +31,7 @@ def verify(
     progress: Callable[[int, int], None],
     key: Key | None = None,
 ) -> list[str]:
-    """Returns a sentence for each missing or corrupt object. It stops `throttle` at its end."""
+    """Returns a sentence for each missing or corrupt object. A failure stops `throttle`."""
     try:
         check_complete(backup)
         repository.manifest(backup, BEGUN)
@@ -46,15 +44,8 @@ def verify(
     reader = BackupReader(repository, backup, manifest, data_key)
     problems: list[str] = []
 
-    def packs() -> Iterator[tuple[int, list[Frame]]]:
-        for number in sorted(manifest.segments):
-            try:
-                yield from ((number, run) for run in runs_of(reader.frames(number)))
-            except CorruptError as error:
-                problems.append(error.message)
-
-    def check(pack: tuple[int, list[Frame]]) -> int:
-        number, frames = pack
+    def check(step: Step) -> int:
+        number, frames, _ = step
         throttle.admit(sum(frame.length for frame in frames))
         try:
             with reader.noting_flaw(number, frames[0].pack):
@@ -63,11 +54,13 @@ def verify(
                         reader.decode(frame, stored)
         except CorruptError as error:
             problems.append(error.message)
-        return sum(frame.live.bit_count() for frame in frames) * BLOCK_BYTES
+        return step.size_bytes
 
     done_bytes, total_bytes = 0, manifest.data_bytes
+    steps = reader.steps(skip_index=lambda _, e: problems.append(e.message), throttle=throttle)
+    sizes = in_order(check, steps, throttle=throttle, is_small=Step.is_small)
     try:
-        with closing(in_order(check, packs(), throttle=throttle)) as sizes:
+        with closing(steps), closing(sizes):
             for size in sizes:
                 progress(done_bytes := done_bytes + size, total_bytes)
     finally:

@@ -1,32 +1,34 @@
 """Copies the changed blocks of a snapshot into a backup that chains.py has begun.
 
-Threads read, compress and upload one pack each. The calling thread takes their results in order, so
-the manifest always describes stored objects and a prefix of the volume. Saving it every so often
-lets another process resume. Memory is bounded by the packs in flight.
+Threads read, compress and upload one pack each, and the last to finish in a segment uploads its
+index. The calling thread takes their results in order, so the manifest always describes stored
+objects and a prefix of the volume. Saving it every so often lets another process resume. Memory is
+bounded by the packs and indexes in flight.
 """
 
 from __future__ import annotations
 
 import secrets
+import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
 from dataclasses import dataclass, field
 from fractions import Fraction
 
-from curve_py.backup import chains, documents
+from curve_py.backup import age, chains, documents
 from curve_py.backup.blocks import WINDOW_BYTES, ZERO_BLOCK
 from curve_py.backup.changes import Changes, Snapshot
 from curve_py.backup.documents import (
     SEGMENT_BYTES,
     SEGMENT_WINDOWS,
+    SMALL_INDEX_FRAMES,
     Frame,
     Index,
     Manifest,
     Segment,
 )
-from curve_py.backup.keys import Key
 from curve_py.backup.layout import Backup
 from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.repository import Repository
@@ -39,15 +41,39 @@ _SPARSE_SHARE = Fraction(1, 3)  # a pack with fewer live blocks is worth replaci
 
 
 @dataclass(slots=True)
+class _Change:
+    """What one pack replaces in an index."""
+
+    masks: dict[int, int] = field(default_factory=dict)  # the blocks to read, by window
+    frames: list[Frame] = field(default_factory=list)  # the result
+
+
+@dataclass(slots=True)
+class _OpenSegment:
+    """What the packs of one segment share."""
+
+    number: int
+    index: Index  # as it is without them
+    pack_count: int = 0
+    lock: threading.Lock = field(default_factory=threading.Lock)
+    changes: list[_Change] = field(default_factory=list)  # of the stored packs; under the lock
+    stored: Segment | None = None  # the result, unless the segment has become empty
+    index_bytes: int = 0
+
+
+@dataclass(slots=True)
 class _Pack:
     """The work of one thread."""
 
-    segment: int
-    index: Index  # all packs of the segment share it
-    masks: dict[int, int] = field(default_factory=dict)  # the blocks to read, by window
+    segment: _OpenSegment
+    change: _Change = field(default_factory=_Change)
     changed_bytes: int = 0
     is_last: bool = False  # of its segment
-    frames: list[Frame] = field(default_factory=list)  # the result
+
+
+def _is_small(pack: _Pack) -> bool:
+    has_small_index = len(pack.segment.index.frames) <= SMALL_INDEX_FRAMES
+    return has_small_index and _bytes_of(pack.change.masks) < WINDOW_BYTES
 
 
 class BackupWriter:
@@ -71,7 +97,6 @@ class BackupWriter:
         self._changes = Changes(snapshot, manifest.snapshot.size_bytes, throttle, *base)
         self._throttle = throttle
         self._first_window = manifest.next_window or 0
-        self._key = Key(manifest.encryption.recipient) if manifest.encryption else None
 
     def run(self, progress: Callable[[int], None]) -> None:
         """Completes the backup. `progress` gets the value that `manifest.read_bytes` will reach."""
@@ -95,7 +120,8 @@ class BackupWriter:
             _VERSIONED_FACTOR if self._repository.objects.keeps_versions else 1
         )
         packs = self._plan(numbers, manifest.open_index)
-        with closing(in_order(self._store, packs, _THREADS)) as stored:
+        stored = in_order(self._store, packs, _THREADS, is_small=_is_small)
+        with closing(packs), closing(stored):
             for pack in stored:
                 self._record(pack)
                 if time.monotonic() > saved_at + pause * (1 + len(manifest.segments) / 1000):
@@ -111,48 +137,73 @@ class BackupWriter:
         first = self._first_window - number * SEGMENT_WINDOWS
         return {w: mask for w, mask in self._changes.masks(number).items() if w >= first}
 
-    def _plan(self, numbers: list[int], open_index: Index | None) -> Iterator[_Pack]:
-        for number in numbers:
-            changed = self._changed(number)
-            if open_index is not None:
-                index, masks, open_index = open_index, changed, None
-            elif segment := self._manifest.segments.get(number):
-                index = self._repository.index(self._backup, segment)
-                masks = with_sparse_packs(changed, index, self.sparse_share)
-            else:
-                index, masks = Index(), changed
-            pack = _Pack(number, index)
-            for window in sorted(masks):
-                if _bytes_of(pack.masks) >= self._throttle.step_bytes:
-                    yield pack
-                    pack = _Pack(number, index)
-                pack.masks[window] = masks[window]
-                pack.changed_bytes += changed.get(window, 0).bit_count() * BLOCK_BYTES
-            pack.is_last = True
-            yield pack
+    def _plan(self, numbers: list[int], open_index: Index | None) -> Generator[_Pack]:
+        if open_index is not None:
+            number, *numbers = numbers
+            yield from self._packs(_OpenSegment(number, open_index), Fraction(0))
+        bases = self._manifest.segments
+
+        def fetch(number: int) -> _OpenSegment:
+            base = bases.get(number)
+            index = self._repository.index(self._backup, base) if base else Index()
+            return _OpenSegment(number, index)
+
+        def is_small(number: int) -> bool:
+            return number not in bases or bases[number].has_small_index
+
+        with closing(in_order(fetch, numbers, is_small=is_small)) as segments:
+            for segment in segments:
+                yield from self._packs(segment, self.sparse_share)
+
+    def _packs(self, segment: _OpenSegment, sparse_share: Fraction) -> list[_Pack]:
+        changed = self._changed(segment.number)
+        masks = with_sparse_packs(changed, segment.index, sparse_share)
+        packs = [_Pack(segment)]
+        for window in sorted(masks):
+            if _bytes_of(packs[-1].change.masks) >= self._throttle.step_bytes:
+                packs.append(_Pack(segment))
+            packs[-1].change.masks[window] = masks[window]
+            packs[-1].changed_bytes += changed.get(window, 0).bit_count() * BLOCK_BYTES
+        packs[-1].is_last, segment.pack_count = True, len(packs)
+        return packs
 
     # --- On the threads -------------------------------------------------------------------------
 
     def _store(self, pack: _Pack) -> _Pack:
         self._throttle.admit()
         name, parts, length = self._new_name("pack"), [], 0
+        segment, frames = pack.segment, pack.change.frames
         buffer = bytearray(WINDOW_BYTES)
-        for window, mask in pack.masks.items():
-            start = pack.segment * SEGMENT_BYTES + window * WINDOW_BYTES
+        for window, mask in pack.change.masks.items():
+            start = segment.number * SEGMENT_BYTES + window * WINDOW_BYTES
             if not (stored := self._read(start, mask, buffer)):
                 continue
             data = documents.compress(memoryview(buffer)[: stored.bit_count() * BLOCK_BYTES])
-            if self._key is not None:
-                data = self._key.encrypt(data)
+            if encryption := self._manifest.encryption:
+                data = age.encrypt(data, encryption.recipient)
             sha256 = documents.checksum(data)
-            pack.frames.append(Frame(window, stored, stored, name, length, len(data), sha256))
+            frames.append(Frame(window, stored, stored, name, length, len(data), sha256))
             parts.append(data)
             length += len(data)
         if parts:
             parts = [b"".join(parts)]
             self._throttle.admit(length)
             self._repository.objects.put(self._backup.data_key(name), parts[0])
+        with segment.lock:
+            segment.changes.append(pack.change)
+            is_whole = len(segment.changes) == segment.pack_count
+        if is_whole:
+            self._store_index(segment)
         return pack
+
+    def _store_index(self, segment: _OpenSegment) -> None:
+        index = _changed_index(segment.index, segment.changes)
+        if index.frames or self.keeps_empty_indexes:
+            name, data = self._new_name("index"), index.encode()
+            self._repository.objects.put(self._backup.data_key(name), data)
+            blocks = sum(frame.live.bit_count() for frame in index.frames)
+            segment.stored = Segment(name, documents.checksum(data), blocks)
+            segment.index_bytes = len(data)
 
     def _read(self, start: int, mask: int, buffer: bytearray) -> int:
         """Gathers those of a window's blocks that are not zero at the start of the buffer, and
@@ -179,28 +230,33 @@ class BackupWriter:
     # --- Results --------------------------------------------------------------------------------
 
     def _record(self, pack: _Pack) -> None:
-        manifest, index = self._manifest, pack.index
-        index.frames = [*_without(index.frames, pack.masks), *pack.frames]
-        if pack.frames:
-            index.pack_blocks[pack.frames[0].pack] = sum(f.stored.bit_count() for f in pack.frames)
+        """All earlier packs have ended, so the index is stored if this one is the last."""
+        manifest, segment, change = self._manifest, pack.segment, pack.change
         manifest.read_bytes += pack.changed_bytes
-        manifest.stored_bytes += sum(frame.length for frame in pack.frames)
-        done_windows = SEGMENT_WINDOWS if pack.is_last else max(pack.masks) + 1
-        manifest.next_window = pack.segment * SEGMENT_WINDOWS + done_windows
-        manifest.open_index = None if pack.is_last else index
-        if pack.is_last:
-            self._store_index(pack.segment, index)
-
-    def _store_index(self, number: int, index: Index) -> None:
-        if not (index.frames or self.keeps_empty_indexes):
-            self._manifest.segments.pop(number, None)
+        manifest.stored_bytes += sum(frame.length for frame in change.frames)
+        done_windows = SEGMENT_WINDOWS if pack.is_last else max(change.masks) + 1
+        manifest.next_window = segment.number * SEGMENT_WINDOWS + done_windows
+        if not pack.is_last:
+            manifest.open_index = _changed_index(manifest.open_index or segment.index, [change])
             return
-        index.pack_blocks = {frame.pack: index.pack_blocks[frame.pack] for frame in index.frames}
-        name, data = self._new_name("index"), index.encode()
-        self._repository.objects.put(self._backup.data_key(name), data)
-        blocks = sum(frame.live.bit_count() for frame in index.frames)
-        self._manifest.segments[number] = Segment(name, documents.checksum(data), blocks)
-        self._manifest.stored_bytes += len(data)
+        manifest.open_index = None
+        manifest.stored_bytes += segment.index_bytes
+        if segment.stored:
+            manifest.segments[segment.number] = segment.stored
+        else:
+            manifest.segments.pop(segment.number, None)
+
+
+def _changed_index(index: Index, changes: list[_Change]) -> Index:
+    masks = {window: mask for change in changes for window, mask in change.masks.items()}
+    added = sorted(frame for change in changes for frame in change.frames)
+    frames = [*_without(index.frames, masks), *added]
+    counts = Counter(index.pack_blocks)
+    for frame in added:
+        counts[frame.pack] += frame.stored.bit_count()
+    return Index.model_construct(
+        frames=frames, pack_blocks={frame.pack: counts[frame.pack] for frame in frames}
+    )
 
 
 def _bytes_of(masks: dict[int, int]) -> int:

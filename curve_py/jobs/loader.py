@@ -1,8 +1,8 @@
 """The job that loads a source into the base of a volume (decision 0025).
 
-The job's thread copies the source from start to end and leaves out zeros. Other threads fetch the
-windows for which clients wait. Both write only the base, and always the same content, so they need
-no order among themselves or with the volume's users.
+The job's thread copies the source from start to end, a backup pack by pack, and leaves out zeros.
+Other threads fetch the windows for which clients wait. Both write only the base, and always the
+same content, so they need no order among themselves or with the volume's users.
 
 Invariants: all data below the reported `loaded_bytes` is in the base. A failure gives the volume's
 users I/O errors, so a load fails only on proof that its source is gone, has changed or is corrupt.
@@ -14,11 +14,11 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from itertools import chain
-from typing import Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
 
 from curve_py.backup.blocks import WINDOW_BYTES, Range, block_runs
 from curve_py.backup.parallel import in_order
@@ -27,17 +27,28 @@ from curve_py.errors import CurveError, ErrorKind, FencedError, NoSpaceError, Un
 from curve_py.jobs.job import Job
 from curve_py.jobs.stalls import Turns
 from curve_py.proto import transfer_pb2 as pb
-from curve_py.sources.source import ReservedSource, Source
+from curve_py.sources.source import PackedSource, ReservedSource, Source
 from curve_py.types import BLOCK_BYTES
 
-_BACKGROUND_THREADS = 3
+if TYPE_CHECKING:
+    from curve_py.backup.reader import Step
+
+_RANGE_THREADS = 3
+_PACK_THREADS = 6  # each of them writes at most a window at a time
 _DEMAND_THREADS = 8
 _READ_AHEAD_WINDOWS = 4
 _QUEUED_WINDOWS_MAX = 256
 _REMEMBERED_WINDOWS_MAX = 65536
 _GIVE_WAY_SECONDS = 0.5
-_SMALL_BYTES = 64 * WINDOW_BYTES
 STEPS_MAX = 8  # of all loads of a process, which bounds its memory
+_Item = TypeVar("_Item")
+
+
+class _Step(NamedTuple):
+    offset: int  # of its first window
+    size_bytes: int
+    done_bytes: int  # all data below it is loaded once this step and the earlier ones are
+    copy: Callable[[], None]
 
 
 class Base(Protocol):
@@ -109,33 +120,47 @@ class LoadJob(Job):
         source, base = self._open()
         size_bytes = source.size_bytes
         self._update(size_bytes=size_bytes)
-        if size_bytes > _SMALL_BYTES and not self._assignment.source.local:
-            self._throttle.stopped.wait(_GIVE_WAY_SECONDS)  # to the attach and the first reads
-        steps = self._steps(self._watched(source.data_ranges(self.report().loaded_bytes)))
-        if self.report().error and (first := next(steps, None)):
-            # Without a turn, since a source that is still away may take long to say so.
-            with self._watch.waiting_for(self._source_need):
-                source.read(first[0], min(BLOCK_BYTES, size_bytes - first[0]))
-            steps = chain([first], steps)
+        is_packed = isinstance(source, PackedSource)
+        planned = self._plan(source, base)
+        steps = self._watched(planned)
         try:
-            for end in in_order(partial(self._step, source, base), steps, _BACKGROUND_THREADS):
+            if self.report().error and (first := next(steps, None)):
+                # Without a turn, since a source that is still away may take long to say so.
+                with self._watch.waiting_for(self._source_need):
+                    source.read(first.offset, min(BLOCK_BYTES, size_bytes - first.offset))
+                steps = chain([first], steps)
+            for end in in_order(self._take, steps, _PACK_THREADS if is_packed else _RANGE_THREADS):
                 self._advance(loaded_bytes=min(end, size_bytes), done_bytes=min(end, size_bytes))
         except FencedError:
             self._detach()
             raise
+        finally:
+            planned.close()
         self._throttle.admit()
         self._advance(done_bytes=size_bytes)
         self._detach()
 
-    def _watched(self, ranges: Iterator[Range]) -> Iterator[Range]:
+    def _plan(self, source: Source, base: Base) -> Generator[_Step]:
+        start = self.report().loaded_bytes
+        if not isinstance(source, PackedSource):
+            for offset, size in self._runs(source.data_ranges(start)):
+                copy = partial(self._copy, source, base, offset, size, is_wanted=False)
+                yield _Step(offset, size, offset + size, copy)
+            return
+        step_bytes, fetched = self._throttle.step_bytes, self._fetched
+        for step in source.steps(start, step_bytes, is_needed=lambda at: at not in fetched):
+            unpack = partial(self._unpack, source, base, step)
+            yield _Step(step.offset, step.size_bytes, step.done_bytes, unpack)
+
+    def _watched(self, reads: Iterator[_Item]) -> Iterator[_Item]:
         while True:
             with self._watch.waiting_for(self._source_need):
-                found = next(ranges, None)
+                found = next(reads, None)
             if found is None:
                 return
             yield found
 
-    def _steps(self, ranges: Iterable[Range]) -> Iterator[Range]:
+    def _runs(self, ranges: Iterable[Range]) -> Iterator[Range]:
         """Runs of the windows that the ranges touch."""
         start = end = 0
         for offset, size in ranges:
@@ -152,15 +177,20 @@ class LoadJob(Job):
         if start < end:
             yield start, end - start
 
-    def _step(self, source: Source, base: Base, step: Range) -> int:
-        offset, size = step
-        self._throttle.admit(size)
+    def _take(self, step: _Step) -> int:
+        self._throttle.admit(step.size_bytes)
         with self._demand:
             self._demand.wait_for(lambda: not self._queued, _GIVE_WAY_SECONDS)
         self.room.check()
         with self._turns.take(self._watch, (self._source_need, self._pool_need), self._throttle):
-            self._copy(source, base, offset, size, is_wanted=False)
-        return offset + size
+            step.copy()
+        return step.done_bytes
+
+    def _unpack(self, source: PackedSource, base: Base, step: Step) -> None:
+        with self._watch.waiting_for(self._source_need):
+            pieces = source.pieces(step, source.size_bytes + -source.size_bytes % BLOCK_BYTES)
+        for offset, data in self._watched(pieces):
+            self._write(base, offset, data)
 
     # --- Both ends ------------------------------------------------------------------------------
 
@@ -172,15 +202,23 @@ class LoadJob(Job):
         for start, run, is_zero in block_runs(
             data if len(data) == size else data.ljust(size, b"\0")
         ):
-            done = len(run) if is_zero and not is_wanted else 0
-            while done < len(run):
-                count = len(run) if is_wanted else self.room.admit(len(run) - done)
+            if is_wanted:
                 with self._watch.waiting_for(self._pool_need), self._as_passing():
                     if is_zero:
-                        base.write_zeroes(offset + start, count)
+                        base.write_zeroes(offset + start, len(run))
                     else:
-                        base.write(offset + start + done, run[done : done + count])
-                done += count
+                        base.write(offset + start, run)
+            elif not is_zero:
+                self._write(base, offset + start, run)
+
+    def _write(self, base: Base, offset: int, data: memoryview) -> None:
+        """Writes in the background, as the pool's free space allows."""
+        done = 0
+        while done < len(data):
+            count = self.room.admit(len(data) - done)
+            with self._watch.waiting_for(self._pool_need), self._as_passing():
+                base.write(offset + done, data[done : done + count])
+            done += count
 
     @contextlib.contextmanager
     def _as_passing(self) -> Iterator[None]:

@@ -16,9 +16,9 @@ from typing import NamedTuple, Protocol
 
 from curve_py.backup.blocks import WINDOW_BYTES
 from curve_py.backup.changes import Changes, Snapshot
-from curve_py.backup.documents import SEGMENT_BYTES, Frame, block_ranges
+from curve_py.backup.documents import SEGMENT_BYTES
 from curve_py.backup.parallel import in_order
-from curve_py.backup.reader import BackupReader, runs_of
+from curve_py.backup.reader import BackupReader, Step, ranges_of, steps_of
 from curve_py.errors import CurveError
 from curve_py.mirror.documents import Member, RoundDocument, number_of
 from curve_py.mirror.sending import Pass
@@ -42,6 +42,7 @@ class _Step(NamedTuple):
     segment: int
     work: Callable[[], None]
     size_bytes: int = 0
+    is_small: bool = False
 
 
 def apply_round(
@@ -63,7 +64,8 @@ def apply_round(
             volume = _Applying(store, member, standby, applied, run)
             steps = volume.steps(first_segment if at == first_member else 0)
             total_bytes = 0 if applied else done_bytes + volume.data_bytes
-            with closing(in_order(partial(_take, run), steps, _THREADS)) as taken:
+            taken = in_order(partial(_take, run), steps, _THREADS, is_small=lambda s: s.is_small)
+            with closing(taken):
                 for step in taken:
                     done_bytes += step.size_bytes
                     run.show(done_bytes, max(done_bytes, total_bytes))
@@ -89,6 +91,7 @@ class _Applying:
         self.data_bytes = manifest.data_bytes
         self._reader = BackupReader(store.repository, store.place(""), manifest, store.key)
         self._standby, self._applied = standby, applied
+        self._step_bytes = run.throttle.step_bytes
         self._allocated = Changes(standby, standby.size_bytes, run.throttle)
 
     def steps(self, first: int) -> Iterator[_Step]:
@@ -97,7 +100,8 @@ class _Applying:
         if not self._applied:
             numbers.update(self._allocated.candidates(first))
         wanted = sorted(number for number in numbers if first <= number < end)
-        with closing(in_order(self._plan, wanted, _INDEX_THREADS)) as plans:
+        plans = in_order(self._plan, wanted, _INDEX_THREADS, is_small=self._reader.has_small_index)
+        with closing(plans):
             for steps in plans:
                 yield from steps
 
@@ -107,45 +111,38 @@ class _Applying:
         for frame in frames:
             dead[frame.window] = dead.get(frame.window, 0) & ~frame.live
         steps = [_Step(number, partial(self._erase, number, dead))] if any(dead.values()) else []
-        for run in runs_of(each for each in frames if number_of(each.pack) > self._applied):
-            size_bytes = sum(frame.live.bit_count() for frame in run) * BLOCK_BYTES
-            steps.append(_Step(number, partial(self._write, number, run, held), size_bytes))
+        later = (each for each in frames if number_of(each.pack) > self._applied)
+        for step in steps_of(number, later, self._step_bytes):
+            work = partial(self._write, step, held)
+            steps.append(_Step(number, work, step.size_bytes, step.is_small()))
         return steps
-
-    def _ranges(self, number: int, window: int, mask: int) -> Iterator[tuple[int, int, int]]:
-        """The first block, the offset and the size of each run that lies inside the volume."""
-        for first, end in block_ranges(mask):
-            offset = number * SEGMENT_BYTES + window * WINDOW_BYTES + first * BLOCK_BYTES
-            if (size := min((end - first) * BLOCK_BYTES, self._standby.size_bytes - offset)) > 0:
-                yield first, offset, size
 
     def _erase(self, number: int, masks: dict[int, int]) -> None:
         for window, mask in masks.items():
-            for _, offset, size in self._ranges(number, window, mask):
+            start = number * SEGMENT_BYTES + window * WINDOW_BYTES
+            for _, offset, size in ranges_of(start, mask, self._standby.size_bytes):
                 self._standby.erase(offset, size)
 
-    def _write(self, number: int, run: list[Frame], held: dict[int, int]) -> None:
+    def _write(self, step: Step, held: dict[int, int]) -> None:
         """`held` has, by window, the blocks that may be right already."""
-        for frame, stored in self._reader.fetch(run):
-            blocks = memoryview(self._reader.decode(frame, stored))
-            doubtful = frame.live & held.get(frame.window, 0)
-            changed = frame.live & ~self._equal(number, frame, blocks, doubtful)
-            for first, offset, size in self._ranges(number, frame.window, changed):
-                self._standby.put(offset, _from_block(frame, blocks, first)[:size])
+        for offset, data in self._reader.pieces(step, self._standby.size_bytes):
+            window, inside = divmod(offset % SEGMENT_BYTES, WINDOW_BYTES)
+            # From here on, a mask begins at the piece's first block.
+            blocks = (1 << -(-len(data) // BLOCK_BYTES)) - 1
+            doubtful = blocks & held.get(window, 0) >> inside // BLOCK_BYTES
+            changed = blocks & ~self._equal(offset, data, doubtful)
+            for _, at, size in ranges_of(0, changed, len(data)):
+                self._standby.put(offset + at, data[at : at + size])
 
-    def _equal(self, number: int, frame: Frame, blocks: memoryview, mask: int) -> int:
-        """Those blocks of the mask that the standby has as the frame has them."""
+    def _equal(self, offset: int, data: memoryview, mask: int) -> int:
+        """Those blocks of the mask that the standby has as `data` has them."""
         equal = 0
-        for first, offset, size in self._ranges(number, frame.window, mask):
-            present, wanted = bytearray(size), _from_block(frame, blocks, first)[:size]
+        for first, start, size in ranges_of(0, mask, len(data)):
+            present, wanted = bytearray(size), data[start : start + size]
             try:
-                self._standby.readinto(offset, memoryview(present))
+                self._standby.readinto(offset + start, memoryview(present))
             except CurveError:  # the write replaces a corrupt sector, and meets any other fault too
                 continue
             for block, at in enumerate(range(0, size, BLOCK_BYTES), first):
                 equal |= present.startswith(wanted[at : at + BLOCK_BYTES], at) << block
         return equal
-
-
-def _from_block(frame: Frame, blocks: memoryview, first: int) -> memoryview:
-    return blocks[(frame.stored & ((1 << first) - 1)).bit_count() * BLOCK_BYTES :]

@@ -7,13 +7,14 @@ import copy
 import math
 import threading
 import time
+from collections.abc import Iterator
 
 from curve_py.backup import unreadable
 from curve_py.backup.damage import mark_affected
 from curve_py.backup.keys import parse_key
 from curve_py.backup.named import Call
 from curve_py.backup.notes import ClusterNotes
-from curve_py.backup.reader import BackupReader, missing_as_away
+from curve_py.backup.reader import BackupReader, Piece, Step, missing_as_away
 from curve_py.backup.repository import Repository, check_complete
 from curve_py.errors import CurveError
 from curve_py.proto import transfer_pb2 as pb
@@ -38,9 +39,9 @@ class BackupSource(BackupReader):
         self._next_mark = 0.0
         self._mark()
 
-    def read(self, offset: int, size: int) -> bytearray:
+    def pieces(self, step: Step, end: int) -> Iterator[Piece]:
         self._mark()
-        return super().read(offset, size)
+        return super().pieces(step, end)
 
     def _note_flaw(self, number: int, name: str) -> None:
         """The first one fails the load, so it is reported at once."""

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Protocol, runtime_checkable
+from collections.abc import Callable, Generator, Iterator
+from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 from curve_py.backup.blocks import Range
+
+if TYPE_CHECKING:
+    from curve_py.backup.reader import Piece, Step
 
 
 class Source(Protocol):
@@ -27,6 +30,17 @@ class Source(Protocol):
         ...
 
     def close(self) -> None: ...
+
+
+@runtime_checkable
+class PackedSource(Source, Protocol):
+    """A source that is cheaper to read in its own order than by offset. See `BackupReader`."""
+
+    def steps(
+        self, offset: int, step_bytes: int, *, is_needed: Callable[[int], bool]
+    ) -> Generator[Step]: ...
+
+    def pieces(self, step: Step, end: int) -> Iterator[Piece]: ...
 
 
 @runtime_checkable
