@@ -11,16 +11,23 @@ _LARGE_STATE_BYTES = 4 << 20
 
 
 @contextlib.contextmanager
-def loading(state_bytes: int) -> Iterator[None]:
-    """No collection runs during the block, and later ones skip the tables that it has built."""
-    if state_bytes < _LARGE_STATE_BYTES:
-        yield
-        return
+def without_collections() -> Iterator[None]:
+    """For a short block that creates many objects which stay."""
     gc.disable()
     try:
         yield
     finally:
         gc.enable()
+
+
+@contextlib.contextmanager
+def loading(state_bytes: int) -> Iterator[None]:
+    """No collection runs during the block, and later ones skip the tables that it has built."""
+    if state_bytes < _LARGE_STATE_BYTES:
+        yield
+        return
+    with without_collections():
+        yield
     gc.unfreeze()  # so that garbage from before the last load is freed
     gc.collect()
     gc.freeze()

@@ -17,6 +17,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 from curve_py.access.credential import Credential
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS, AsyncMetaClient
 from metaserver.api.gatekeeper import RoleGatekeeper
+from metaserver.service import heap
 from metaserver.service.acting_key import acting_key
 from metaserver.service.replicator import Replicator
 
@@ -63,7 +64,8 @@ class OnDemandApi:
         async with self._building:
             try:
                 if self._app is None:
-                    self._app = await asyncio.to_thread(self._build)
+                    with heap.without_collections():
+                        self._app = await asyncio.to_thread(self._build)
                 app = self._app
             except Exception:  # as when the files on disk are newer than the loaded modules
                 _log.exception("the REST API cannot be loaded")

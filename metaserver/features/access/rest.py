@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from fastapi import APIRouter, Request
+from fastapi import Request
 
 from curve_py.access.key import Role
 from curve_py.client.core.calls import feature_call
@@ -15,11 +15,12 @@ from curve_py.service.tokens import digest_of, expiry_of
 from metaserver.api.conditions import without_pool
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import RPC_OF_ROUTE, check_route_role, needs
+from metaserver.api.rest.routers import api_router
 from metaserver.domain.results import RefusedError
 from metaserver.features.access.records import KeyRecord
 from metaserver.service.acting_key import acting_key
 
-router = APIRouter(tags=["cluster"])
+router = api_router(tag="cluster")
 _EXPIRY_MS_MAX = 2**53
 
 

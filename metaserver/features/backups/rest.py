@@ -11,9 +11,9 @@ import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Annotated, NamedTuple
+from typing import Annotated, Any, NamedTuple
 
-from fastapi import APIRouter, Depends, Header, Query
+from fastapi import Depends, Header, Query
 from pydantic import Field
 
 from curve_py.backup import layout
@@ -38,7 +38,6 @@ from curve_py.proto.snapshot_pb2 import SnapshotSchedule, UpdateSchedulesRequest
 from curve_py.proto.transfer_pb2 import ChangeTransferRequest, CreateBackupRequest, TransferSecrets
 from curve_py.records.transfers import BackupOrders, TransferInfo, transfer_info
 from curve_py.sizes import parse_rate
-from curve_py.sources.images import inspect_image
 from curve_py.types import URL_CHARACTERS_MAX
 from metaserver.adapters.repository_calls import off_loop
 from metaserver.api.rest import shapes
@@ -46,12 +45,13 @@ from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.errors import Error, describe
 from metaserver.api.rest.identity import ClusterById
 from metaserver.api.rest.permissions import needs, needs_cluster_admin
+from metaserver.api.rest.routers import api_router
 from metaserver.features.backups import repositories
 from metaserver.features.backups.repositories import Access, access_to, target_at
 from metaserver.features.transfers.rest import TaskId
 from metaserver.features.volumes.rest import NewClone, Volume, volume_of
 
-router = APIRouter(tags=["backups"])
+router = api_router(tag="backups")
 
 _LISTED_OBJECTS_MAX = 75_000  # three for each backup
 _REPOSITORIES_MAX = 8  # in one list
@@ -315,7 +315,13 @@ async def import_volume(cluster: Cluster, credentials: Credentials, body: Import
     request = transfer_operations.load_options(
         body.name, body.size, body.pool, body.rate, body.sector_size
     )
-    source = await off_loop(lambda: inspect_image(body.url, body.format, credentials))
+
+    def inspect() -> Any:
+        from curve_py.sources.images import inspect_image  # it would delay the first request
+
+        return inspect_image(body.url, body.format, credentials)
+
+    source = await off_loop(inspect)
     request.source.MergeFrom(source)
     return volume_of(await cluster.run(transfer_operations.load(request)))
 

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated
 
-from fastapi import APIRouter
 from pydantic import Field
 
 from curve_py.client.chunkservers import maintenance
@@ -15,9 +14,10 @@ from curve_py.records.chunkservers import ChunkserverInfo
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Limit, PathName, extended
 
-router = APIRouter(tags=["cluster"])
+router = api_router(tag="cluster")
 
 
 @dataclass(frozen=True)

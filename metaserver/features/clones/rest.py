@@ -9,8 +9,6 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Literal
 
-from fastapi import APIRouter
-
 from curve_py.client.clones import operations as clone_operations
 from curve_py.client.core.requests import get_volume
 from curve_py.client.snapshots import operations as snapshot_operations
@@ -18,6 +16,7 @@ from curve_py.errors import NotFoundError
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.identity import ClusterById
 from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Limit, Page, PathName, page_of
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState, not_found
@@ -27,7 +26,7 @@ from metaserver.features.volumes.rest import Volume as VolumeAnswer
 from metaserver.service.acting_key import is_visible, own_pool
 from metaserver.service.passes import in_slices
 
-router = APIRouter()
+router = api_router()
 
 _LEAVES_PER_SLICE = 200
 

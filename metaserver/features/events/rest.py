@@ -5,16 +5,17 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Annotated, Literal
 
-from fastapi import APIRouter, Query
+from fastapi import Query
 
 from curve_py.client.events import operations as events
 from curve_py.types import EventKind
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Limit
 
-router = APIRouter(prefix="/events", tags=["events"])
+router = api_router("/events", tag="events")
 
 
 @dataclass(frozen=True)

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from fastapi import APIRouter
-
 from curve_py.client.members import operations as metaservers
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.routers import api_router
 
-router = APIRouter(tags=["cluster"])
+router = api_router(tag="cluster")
 
 
 @router.get("/metaservers")

@@ -6,8 +6,6 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from fastapi import APIRouter
-
 from curve_py.client.mirrors import operations
 from curve_py.client.repositories import operations as repository_operations
 from curve_py.errors import BusyError
@@ -16,9 +14,10 @@ from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.identity import only_same
 from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Limit, PathName
 
-router = APIRouter(prefix="/mirrors", tags=["mirrors"])
+router = api_router("/mirrors", tag="mirrors")
 _SAME = only_same("mirror", "mirror_id", operations.get)
 
 # A repository that hangs holds a thread of asyncio's pool, which the metaserver itself needs.

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated, cast
 
-from fastapi import APIRouter
 from pydantic import Field
 
 from curve_py.client.policies import operations
@@ -18,11 +17,12 @@ from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.identity import only_same
 from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Limit, PathName
 from metaserver.features.backups.repositories import access_to, target_at
 from metaserver.features.backups.rest import Credentials, Rate
 
-router = APIRouter(tags=["policies"])
+router = api_router(tag="policies")
 _SAME = only_same("policy", "revision", operations.get)
 
 Texts = Annotated[list[shapes.Name], Field(max_length=1000)]

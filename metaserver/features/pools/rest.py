@@ -6,8 +6,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from fastapi import APIRouter
-
 from curve_py.client.core.calls import Operation
 from curve_py.client.pools import operations as pool_operations
 from curve_py.records.pools import PoolInfo
@@ -16,9 +14,10 @@ from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.identity import only_same
 from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Limit, PathName
 
-router = APIRouter(tags=["cluster"])
+router = api_router(tag="cluster")
 
 
 def _find(name: str) -> Operation[PoolInfo | None]:

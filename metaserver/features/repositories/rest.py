@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated
 
-from fastapi import APIRouter
 from pydantic import Field
 
 from curve_py.backup.location import absolute_location
@@ -20,9 +19,10 @@ from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.identity import only_same
 from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.routers import api_router
 from metaserver.features.backups.rest import Credentials, Url
 
-router = APIRouter(prefix="/repositories", tags=["backups"])
+router = api_router("/repositories", tag="backups")
 _SAME = only_same("repository", "changed_at_ms", operations.get)
 
 AgeKey = Annotated[

@@ -7,7 +7,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from fastapi import APIRouter
 from pydantic import Field
 
 from curve_py.client.shares import operations
@@ -16,10 +15,11 @@ from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.identity import ClusterById
 from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Force, Limit, PathName, extended
 from metaserver.features.volumes.rest import NewLayout, NewSize
 
-router = APIRouter(prefix="/shares", tags=["shares"])
+router = api_router("/shares", tag="shares")
 
 
 @dataclass(frozen=True)

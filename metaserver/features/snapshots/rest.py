@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from fastapi import APIRouter
 from pydantic import Field
 
 from curve_py.client.core.calls import feature_call
@@ -16,9 +15,10 @@ from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.identity import ClusterById
 from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Force, Limit, PathName
 
-router = APIRouter(prefix="/snapshots", tags=["snapshots"])
+router = api_router("/snapshots", tag="snapshots")
 
 
 @dataclass(frozen=True)

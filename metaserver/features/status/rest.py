@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated
 
-from fastapi import APIRouter, Query
+from fastapi import Query
 from pydantic import Field
 
 from curve_py.client.status import activity, health
@@ -17,10 +17,11 @@ from curve_py.types import ACTIVITY_VOLUMES_MAX
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, Limit, extended
 from metaserver.features.chunkservers.rest import Chunkserver
 
-router = APIRouter(tags=["cluster"])
+router = api_router(tag="cluster")
 
 VolumeIds = Annotated[
     tuple[Annotated[int, Field(ge=1, lt=shapes.ID_END)], ...],

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Annotated
 
-from fastapi import APIRouter, Path
+from fastapi import Path
 
 from curve_py.client.replicas import operations as replica_operations
 from curve_py.client.transfers import operations as transfer_operations
@@ -14,9 +14,10 @@ from curve_py.records.transfers import TransferInfo
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_MAX, After, Limit
 
-router = APIRouter(prefix="/tasks", tags=["tasks"])
+router = api_router("/tasks", tag="tasks")
 
 TaskId = Annotated[int, Path(ge=1, lt=shapes.ID_END)]
 

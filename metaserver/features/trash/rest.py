@@ -6,16 +6,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated
 
-from fastapi import APIRouter, Path
+from fastapi import Path
 
 from curve_py.client.trash import operations as trash
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Limit
 from metaserver.features.volumes.rest import Volume, volume_of
 
-router = APIRouter(prefix="/trash", tags=["trash"])
+router = api_router("/trash", tag="trash")
 
 VolumeId = Annotated[int, Path(ge=1, lt=shapes.ID_END)]
 

@@ -7,8 +7,6 @@ from dataclasses import dataclass
 from operator import itemgetter
 from typing import Literal
 
-from fastapi import APIRouter
-
 from curve_py.client.core import requests
 from curve_py.client.volumes import conditions, operations
 from curve_py.records.volumes import VolumeInfo, VolumeUsage, volume_info
@@ -18,13 +16,14 @@ from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.identity import ClusterById
 from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Force, Limit, PathName
 from metaserver.domain.state import MetaState
 from metaserver.features.volumes import records
 from metaserver.service.acting_key import own_pool
 from metaserver.service.passes import in_slices
 
-router = APIRouter(prefix="/volumes", tags=["volumes"])
+router = api_router("/volumes", tag="volumes")
 
 
 Health = Literal[

@@ -161,9 +161,10 @@ def messages(word, kinds, enums):
 
 
 def rest_api():
-    from metaserver.entrypoints.rest.app import build_app
+    from metaserver.entrypoints.rest import app as rest
 
-    document = build_app(None)._app.openapi()
+    describe = getattr(rest, "openapi_document", None) or rest.build_app(None)._app.openapi
+    document = describe()
     for path, methods in document["paths"].items():
         for method, route in methods.items():
             title = f"rest {method.upper()} {path}"

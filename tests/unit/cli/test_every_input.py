@@ -27,7 +27,7 @@ from curve_py.gateway.settings import GatewaySettings
 from curve_py.service.config import load_settings
 from curve_py.service.tokens import issue_token
 from curve_py.worker.settings import WorkerSettings
-from metaserver.entrypoints.rest.app import build_api
+from metaserver.entrypoints.rest.app import openapi_document
 from metaserver.entrypoints.settings import MetaserverSettings
 from node_agent.settings import AgentSettings
 
@@ -41,7 +41,7 @@ def verbs(group):
 
 
 VERBS = list(verbs(typer.main.get_command(app)))
-DOCUMENT = build_api(None).openapi()
+DOCUMENT = openapi_document()
 ROUTES = {
     (method.upper(), path): operation
     for path, operations in DOCUMENT["paths"].items()

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Any
-from unittest.mock import Mock
 
-from metaserver.entrypoints.rest.app import build_api
+from metaserver.entrypoints.rest.app import openapi_document
 
 from doctools.markdown import code, codes, prose, table
 
@@ -14,7 +13,7 @@ _PAGING = ("after", "limit")  # The page explains these once.
 
 
 def blocks() -> dict[str, str]:
-    document = build_api(Mock()).openapi()
+    document = openapi_document()
     rows = (
         (
             code(f"{method.upper()} {path.removeprefix('/api/v1')}"),

@@ -327,7 +327,8 @@ async def measure(count, directory):
 def test_only_the_listed_calls_read_more_in_a_larger_cluster(tmp_path_factory):
     small, large = (run(measure(count, tmp_path_factory.mktemp("costs"))) for count in (4, 12))
     routes = (route for module in feature_modules("rest") for route in module.router.routes)
-    known = {*RPCS, *(f"{method} {each.path}" for each in routes for method in each.methods)}
+    paths = ((each.methods, each.path.removeprefix("/api/v1")) for each in routes)
+    known = {*RPCS, *(f"{method} {path}" for methods, path in paths for method in methods)}
     before, after = small.costs, large.costs
     growth = {call: read - before.get(call, Counter()) for call, read in after.items()}
     unlisted = [(call, k) for call in growth for k in growth[call] if call not in MAY_READ[k]]

@@ -1,6 +1,6 @@
 """Refuses a request of which its route would not read a part, before the route runs.
 
-The OpenAPI document says what each route reads, so a new route needs nothing here. `shapes.Body`
+A route's signature says what it reads, so a new route needs nothing here. `shapes.Body`
 refuses unknown fields. Thread: the asyncio loop.
 """
 
@@ -8,36 +8,33 @@ from __future__ import annotations
 
 import contextlib
 import json
-from typing import Any
+from types import UnionType
+from typing import Any, Union, get_args, get_origin
 
-from fastapi import Request
+from fastapi import Request, params
+from fastapi.dependencies.utils import get_flat_params
 
 from curve_py.arguments import unique_keys
 from curve_py.errors import InvalidError
 
 
-def operations_of(document: dict[str, Any]) -> dict[str, Any]:
-    """The operations of the OpenAPI document, by the name of their route."""
-    return {
-        each["operationId"]: each for path in document["paths"].values() for each in path.values()
-    }
-
-
 async def refuse_unread(request: Request) -> None:
     """Raises InvalidError."""
-    operation = request.app.state.operations[request.scope["route"].name]
-    parameters = operation.get("parameters", ())
-    known = [each["name"] for each in parameters if each["in"] == "query"]
+    route = request.scope["route"]
+    parameters = get_flat_params(route.dependant)
+    known = [each.alias for each in parameters if isinstance(each.field_info, params.Query)]
     for name in request.query_params:
         if name not in known:
             remedy = f"It has: {', '.join(known)}." if known else "Leave the query out."
             raise InvalidError(f"This route has no parameter {name!a:.80}.", remedy)
     for each in parameters:
-        place = request.headers if each["in"] == "header" else request.query_params
-        if len(place.getlist(each["name"])) > 1 and not _is_list(each["schema"]):
-            raise InvalidError(f"'{each['name']}' takes one value.", "Give it once.")
+        place = (
+            request.headers if isinstance(each.field_info, params.Header) else request.query_params
+        )
+        if len(place.getlist(each.alias)) > 1 and not _is_list(each.field_info.annotation):
+            raise InvalidError(f"'{each.alias}' takes one value.", "Give it once.")
     body = await request.body()
-    if "requestBody" in operation:
+    if route.body_field is not None:
         with contextlib.suppress(ValueError, RecursionError):  # FastAPI says what is wrong with it
             json.loads(body, object_pairs_hook=unique_keys)
     elif body.strip() not in (b"", b"{}"):
@@ -45,5 +42,6 @@ async def refuse_unread(request: Request) -> None:
         raise InvalidError("This route reads no body.", remedy)
 
 
-def _is_list(schema: dict[str, Any]) -> bool:
-    return any(each.get("type") == "array" for each in schema.get("anyOf", [schema]))
+def _is_list(annotation: Any) -> bool:
+    kinds = get_args(annotation) if get_origin(annotation) in (Union, UnionType) else [annotation]
+    return any(get_origin(each) in (list, tuple) for each in kinds)
