@@ -7,6 +7,7 @@ Ctrl-C is quiet from the beginning.
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
 
@@ -55,6 +56,9 @@ def main(arguments: list[str] | None = None) -> int:
     except (OSError, MemoryError) as error:
         output.error(error)
         return failed
+    finally:
+        if arguments is None:
+            gc.freeze()  # the process exits, so a search for garbage would be wasted
 
 
 def _is_utf8(argument: str) -> bool:

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Annotated, Protocol, TypeVar
+from typing import TYPE_CHECKING, Annotated, Protocol, TypeVar
 
 import typer
 
 from curve_py.client import Cluster
 from curve_py.errors import NotFoundError
-from curve_py.records.pools import PoolInfo
 from curve_py.rules.labels import holds, parse_conditions
+
+if TYPE_CHECKING:
+    from curve_py.records.pools import PoolInfo
 
 PoolFilter = Annotated[str, typer.Option("--pool", help="List only those of this pool.")]
 LabelFilter = Annotated[

@@ -1,17 +1,20 @@
-"""The tree of verbs. Each is a function `run` in a file of its own, which is loaded when the verb,
-or the help of its group, is asked for.
+"""The tree of verbs. Each is a function `run` in a file of its own, which is imported only when the
+verb is asked for. The help and the completion of a group read just the docstrings of its verbs.
 """
 
 from __future__ import annotations
 
+import importlib.util
+import inspect
+from importlib.machinery import SourceFileLoader
+from types import CodeType
 from typing import Annotated, Any, ClassVar
 
 import typer
 import typer.core
 
-from curve_py.cli import completion
+from curve_py.cli import completion, plain_values
 from curve_py.cli.output import PROGRAM, Output
-from curve_py.cli.verb import command_of
 from curve_py.launch import load
 
 
@@ -24,21 +27,36 @@ class _Group(typer.core.TyperGroup):
     # The commands under each heading of the help.
     sections: ClassVar[dict[str, list[str]]] = {}
 
+    _wants_only_help = False
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        plain_values.add_to(self.get_params(ctx))
+        return super().parse_args(ctx, args)
+
     def list_commands(self, ctx: Any) -> list[str]:
         return [*self.verbs, *(name for name in self.commands if name not in self.verbs)]
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
         if cmd_name in self.verbs:
+            if self._wants_only_help:
+                return self._listed(cmd_name)
             self._load(cmd_name)
         elif cmd_name not in self.commands:
             for name in self.verbs:  # so that one that was meant is found
-                self._load(name)
+                self.commands.setdefault(name, typer.core.TyperCommand(name))
         return self.commands.get(cmd_name)
+
+    def shell_complete(self, ctx: Any, incomplete: str) -> list[Any]:
+        self._wants_only_help = True
+        try:
+            return super().shell_complete(ctx, incomplete)
+        finally:
+            self._wants_only_help = False
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         """Unlike Typer's, it cuts no description short."""
         for title, names in (self.sections or {"Commands": self.list_commands(ctx)}).items():
-            summaries = (self.get_command(ctx, name).help.partition("\n\n")[0] for name in names)
+            summaries = (self._listed(name).help.partition("\n\n")[0] for name in names)
             with formatter.section(title):
                 formatter.write_dl(
                     [
@@ -47,13 +65,31 @@ class _Group(typer.core.TyperGroup):
                     ]
                 )
 
+    def _listed(self, name: str) -> Any:
+        """A command that has the right help, but may be unable to run."""
+        if name not in self.verbs:
+            return self.commands[name]
+        return typer.core.TyperCommand(name, help=_docstring_of_run(self.verbs[name]))
+
     def _load(self, name: str) -> None:
-        if name in self.commands:
+        if name in self.commands and self.commands[name].callback:
             return
+        command_of = load("curve_py.cli.verb").command_of
         run = load(f"curve_py.cli.{self.verbs[name]}").run
         noun = "" if self.name == PROGRAM else self.name or ""
         self.commands[name] = command_of(noun, name, run, is_local=name in self.local)
         completion.add_to(self.name or "", self.commands[name])
+
+
+def _docstring_of_run(verb: str) -> str:
+    """Reads it from the compiled module, because an import would load all that the verb uses."""
+    spec = importlib.util.find_spec(f"curve_py.cli.{verb}")
+    assert spec is not None
+    assert isinstance(spec.loader, SourceFileLoader)
+    module = spec.loader.get_code(spec.name)
+    assert module is not None
+    run = next(c for c in module.co_consts if isinstance(c, CodeType) and c.co_name == "run")
+    return inspect.cleandoc(run.co_consts[0])
 
 
 def _group(

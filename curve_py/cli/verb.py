@@ -16,6 +16,7 @@ import typer
 import typer.core
 import typer.main
 
+from curve_py.cli import plain_values
 from curve_py.cli.idle_options import idle_options
 from curve_py.cli.options import DirOption, MetaserversOption, SecretOption, YesOption
 from curve_py.cli.output import Output
@@ -42,6 +43,7 @@ class Verb(typer.core.TyperCommand):
         if self.name in _REPLACING and not ctx.resilient_parsing:
             for found in filter(None, map(_INCREMENT.fullmatch, args)):
                 refuse_increment(found[1])
+        plain_values.add_to(self.get_params(ctx))
         words = args
         if any(each.name == "timeout" and "--wait" in each.opts for each in self.params):
             followed = zip(args, [*args[1:], ""], strict=False)

@@ -1,44 +1,42 @@
-"""The client of a cluster, with the calls on the whole cluster and the way to its features."""
+"""The client of a cluster, with the calls on the whole cluster and the way to its features.
+
+Each method imports its own feature, because all of them together take longer to load than most
+commands run.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from curve_py.client.access.api import Keys, Security
-from curve_py.client.backups.api import Backups
-from curve_py.client.chunkservers import maintenance, scrub
-from curve_py.client.chunkservers import operations as chunkserver_operations
-from curve_py.client.chunkservers.scrub import ScrubReport
 from curve_py.client.core.calls import run
 from curve_py.client.core.connection import Connection
-from curve_py.client.events.operations import EventList, list_events, start_events
-from curve_py.client.gateways.api import Gateways
-from curve_py.client.members.api import Metaservers
-from curve_py.client.members.features import enable_feature, list_features
-from curve_py.client.mirrors.api import Mirrors
-from curve_py.client.policies.api import Policies
-from curve_py.client.pools import operations as pool_operations
-from curve_py.client.replicas import losses
-from curve_py.client.replicas import operations as replica_operations
-from curve_py.client.replicas.losses import Loss
-from curve_py.client.repositories.api import Repositories
-from curve_py.client.shares.api import Shares
-from curve_py.client.snapshots.api import Snapshots
-from curve_py.client.status import health
-from curve_py.client.status import operations as status_operations
-from curve_py.client.status.activity import Activity, get_activity
-from curve_py.client.transfers.api import Transfers
-from curve_py.client.trash.api import Trash
-from curve_py.client.volumes.api import Volumes
 from curve_py.discovery.resolve import resolve
-from curve_py.records.chunkservers import ChunkserverInfo
-from curve_py.records.pools import PoolInfo
-from curve_py.records.replicas import CopysetInfo, LostMajority, TaskList
-from curve_py.records.status import ClusterStatus
-from curve_py.rules.health.features import FeatureState
-from curve_py.rules.health.findings import HealthReport
-from curve_py.rules.pool_settings import pool_settings
+
+if TYPE_CHECKING:
+    from curve_py.client.access.api import Keys, Security
+    from curve_py.client.backups.api import Backups
+    from curve_py.client.chunkservers.scrub import ScrubReport
+    from curve_py.client.events.operations import EventList
+    from curve_py.client.gateways.api import Gateways
+    from curve_py.client.members.api import Metaservers
+    from curve_py.client.mirrors.api import Mirrors
+    from curve_py.client.policies.api import Policies
+    from curve_py.client.replicas.losses import Loss
+    from curve_py.client.repositories.api import Repositories
+    from curve_py.client.shares.api import Shares
+    from curve_py.client.snapshots.api import Snapshots
+    from curve_py.client.status.activity import Activity
+    from curve_py.client.transfers.api import Transfers
+    from curve_py.client.trash.api import Trash
+    from curve_py.client.volumes.api import Volumes
+    from curve_py.records.chunkservers import ChunkserverInfo
+    from curve_py.records.pools import PoolInfo
+    from curve_py.records.replicas import CopysetInfo, LostMajority, TaskList
+    from curve_py.records.status import ClusterStatus
+    from curve_py.rules.health.features import FeatureState
+    from curve_py.rules.health.findings import HealthReport
 
 
 class Cluster(Connection):
@@ -65,68 +63,100 @@ class Cluster(Connection):
 
     def volumes(self) -> Volumes:
         """Returns the calls that create, manage and open volumes."""
+        from curve_py.client.volumes.api import Volumes
+
         return Volumes(self)
 
     def snapshots(self) -> Snapshots:
         """Returns the calls that take, compare, schedule and delete snapshots."""
+        from curve_py.client.snapshots.api import Snapshots
+
         return Snapshots(self)
 
     def mirrors(self) -> Mirrors:
         """Returns the calls that set up mirrors and switch them over."""
+        from curve_py.client.mirrors.api import Mirrors
+
         return Mirrors(self.client)
 
     def repositories(self) -> Repositories:
         """Returns the calls for named repositories."""
+        from curve_py.client.repositories.api import Repositories
+
         return Repositories(self.client)
 
     def backups(self) -> Backups:
         """Returns the calls that back up snapshots and restore them."""
+        from curve_py.client.backups.api import Backups
+
         return Backups(self.client)
 
     def transfers(self) -> Transfers:
         """Returns the calls that follow, cancel and retry backups and loads."""
+        from curve_py.client.transfers.api import Transfers
+
         return Transfers(self.client)
 
     def keys(self) -> Keys:
         """Returns the calls that create, list and revoke keys."""
+        from curve_py.client.access.api import Keys
+
         return Keys(self.client)
 
     def trash(self) -> Trash:
         """Returns the calls that list, restore and purge deleted volumes."""
+        from curve_py.client.trash.api import Trash
+
         return Trash(self.client)
 
     def policies(self) -> Policies:
         """Returns the calls that manage policies, and list the protection of volumes."""
+        from curve_py.client.policies.api import Policies
+
         return Policies(self.client)
 
     def gateways(self) -> Gateways:
         """Returns the calls that export volumes on NVMe/TCP gateways."""
+        from curve_py.client.gateways.api import Gateways
+
         return Gateways(self.client)
 
     def membership(self) -> Metaservers:
         """Returns the calls that list, add, remove and replace metaservers."""
+        from curve_py.client.members.api import Metaservers
+
         return Metaservers(self.client)
 
     def security(self) -> Security:
         """Returns the calls that make the cluster strict, and rotate its secret and its CA."""
+        from curve_py.client.access.api import Security
+
         return Security(self.client)
 
     def shares(self) -> Shares:
         """Returns the calls that create and manage shares."""
+        from curve_py.client.shares.api import Shares
+
         return Shares(self.client)
 
     def status(self) -> ClusterStatus:
         """Returns the state of the servers, pools and copysets."""
+        from curve_py.client.status import operations as status_operations
+
         return run(self.client, status_operations.status())
 
     def health(self) -> HealthReport:
         """Returns OK, WARN or ERROR with the findings of `curve health`. Metaservers that do not
         answer are a finding, so the call does not raise for them.
         """
+        from curve_py.client.status import health
+
         return run(self.client, health.check(self.client.metaservers))
 
     def activity(self, volume_ids: Sequence[int] = (), limit: int = 100) -> Activity:
         """Returns the present I/O rates of the stores, and of the busiest or the given volumes."""
+        from curve_py.client.status.activity import get_activity
+
         return run(self.client, get_activity(volume_ids, limit))
 
     def events(
@@ -139,22 +169,32 @@ class Cluster(Connection):
         limit: int = 100,
     ) -> EventList:
         """Returns the latest events that mention `search`, the newest first."""
+        from curve_py.client.events.operations import list_events
+
         return run(self.client, list_events(search, kind, since_ms, before_event_id, limit))
 
     def start_events(self) -> None:
         """Begins to record events in an upgraded cluster, which rules out its downgrade."""
+        from curve_py.client.events.operations import start_events
+
         run(self.client, start_events())
 
     def features(self) -> list[FeatureState]:
         """Returns the state of each feature, and the servers that it waits for."""
+        from curve_py.client.members.features import list_features
+
         return run(self.client, list_features())
 
     def enable_feature(self, name: str | None = None) -> None:
         """Enables a feature and the earlier ones, by default all. That rules out a downgrade."""
+        from curve_py.client.members.features import enable_feature
+
         run(self.client, enable_feature(name))
 
     def pools(self) -> list[PoolInfo]:
         """Returns all pools."""
+        from curve_py.client.pools import operations as pool_operations
+
         return run(self.client, pool_operations.pools())
 
     def create_pool(
@@ -179,6 +219,9 @@ class Cluster(Connection):
         A pool on several hosts has `locality` by default. `update_pool` explains the other
         settings.
         """
+        from curve_py.client.pools import operations as pool_operations
+        from curve_py.rules.pool_settings import pool_settings
+
         settings = pool_settings(disk_class, quota, overcommit, trash_time)
         operation = pool_operations.create_pool(
             name,
@@ -213,6 +256,9 @@ class Cluster(Connection):
         `accept_risk`. With a `locality` of "zone" or "host" instead of "off", the replicas that are
         nearest to the clients serve them.
         """
+        from curve_py.client.pools import operations as pool_operations
+        from curve_py.rules.pool_settings import pool_settings
+
         settings = pool_settings(disk_class, quota, overcommit, trash_time)
         update = pool_operations.update_pool(
             name, settings, replica_count, failure_domain, accept_risk, locality
@@ -221,6 +267,8 @@ class Cluster(Connection):
 
     def delete_pool(self, name: str) -> None:
         """Deletes a pool that has no volumes, snapshots or trash."""
+        from curve_py.client.pools import operations as pool_operations
+
         run(self.client, pool_operations.delete_pool(name))
 
     def grow_pool(
@@ -234,16 +282,22 @@ class Cluster(Connection):
         for. Only later volumes use them. `auto_grow` sets whether the pool grows by itself from now
         on; False without a count adds nothing.
         """
+        from curve_py.client.pools import operations as pool_operations
+
         return run(self.client, pool_operations.grow_pool(name, copyset_count, auto_grow))
 
     def chunkservers(self) -> list[ChunkserverInfo]:
         """Returns the chunkservers with their state and space."""
+        from curve_py.client.chunkservers import operations as chunkserver_operations
+
         return run(self.client, chunkserver_operations.chunkservers())
 
     def drain_chunkserver(self, store_id: str, *, accept_risk: bool = False) -> ChunkserverInfo:
         """Starts to move all replicas off the chunkserver. `tasks` shows the progress. It needs
         `accept_risk` if two replicas of a copyset would then share a failure domain.
         """
+        from curve_py.client.chunkservers import operations as chunkserver_operations
+
         drain = chunkserver_operations.drain_chunkserver(
             store_id, undrain=False, accept_risk=accept_risk
         )
@@ -251,6 +305,8 @@ class Cluster(Connection):
 
     def undrain_chunkserver(self, store_id: str) -> ChunkserverInfo:
         """Takes a draining or drained chunkserver back into service."""
+        from curve_py.client.chunkservers import operations as chunkserver_operations
+
         return run(self.client, chunkserver_operations.drain_chunkserver(store_id, undrain=True))
 
     def begin_maintenance(
@@ -260,10 +316,14 @@ class Cluster(Connection):
         `duration`, which is seconds or a text. With `wait`, the call returns when they lead no
         copyset. It raises ConflictError if stopping them would stop I/O.
         """
+        from curve_py.client.chunkservers import maintenance
+
         return run(self.client, maintenance.begin(store_ids, duration, wait))
 
     def end_maintenance(self, store_ids: Sequence[str]) -> list[ChunkserverInfo]:
         """Ends the maintenance of the chunkservers before its time is over."""
+        from curve_py.client.chunkservers import maintenance
+
         return run(self.client, maintenance.end(store_ids))
 
     def remove_chunkserver(
@@ -273,6 +333,8 @@ class Cluster(Connection):
         declares that its data is gone. If that may lose acknowledged writes, it needs
         `accept_loss`, and fences the volumes.
         """
+        from curve_py.client.chunkservers import operations as chunkserver_operations
+
         return run(
             self.client, chunkserver_operations.remove_chunkserver(store_id, lost, accept_loss)
         )
@@ -283,10 +345,14 @@ class Cluster(Connection):
         """Names the volumes and snapshots that may lose writes if these chunkservers are removed,
         or these copysets are recovered.
         """
+        from curve_py.client.replicas import losses
+
         return run(self.client, losses.assess(store_ids, copyset_ids))
 
     def tasks(self) -> TaskList:
         """Returns running and recent replica moves and transfers, and the scheduler's decisions."""
+        from curve_py.client.replicas import operations as replica_operations
+
         return run(self.client, replica_operations.tasks())
 
     def scrub(
@@ -299,10 +365,14 @@ class Cluster(Connection):
         """Returns the progress of scrub on the given stores, or on all. With `start`, a scrub
         begins there at `bytes_per_second`; 0 keeps the previous rate.
         """
+        from curve_py.client.chunkservers import scrub
+
         return run(self.client, scrub.scrub(store_ids, start, bytes_per_second))
 
     def copysets(self, copyset_id: int = 0) -> list[CopysetInfo]:
         """Returns all copysets, or only the one with the given id."""
+        from curve_py.client.replicas import operations as replica_operations
+
         return run(self.client, replica_operations.copysets(copyset_id))
 
     def recover_copysets(
@@ -312,4 +382,6 @@ class Cluster(Connection):
         `copyset_ids` limits the search. With `accept_loss`, they continue with their remaining
         replicas, or with those on the store `keep`. Volumes that may lose writes are fenced.
         """
+        from curve_py.client.replicas import operations as replica_operations
+
         return run(self.client, replica_operations.recover_copysets(copyset_ids, accept_loss, keep))

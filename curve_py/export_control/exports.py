@@ -21,7 +21,7 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from functools import cached_property
 from pathlib import Path
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, Self
 from urllib.parse import quote
 
 from curve_py.addresses import is_loopback, numeric_address, parse_address
@@ -39,9 +39,11 @@ from curve_py.errors import (
 )
 from curve_py.local.processes import EXPORTER_PROGRAM, Processes, console_script
 from curve_py.local.siblings import find_siblings, record_cluster_id
-from curve_py.nvme import NvmeAccess
 from curve_py.proto import meta_pb2 as pb
 from curve_py.user_files import expand_home
+
+if TYPE_CHECKING:
+    from curve_py.nvme import NvmeAccess
 
 NVME_PREFIX = "nvme+tcp://"  # before the address of an exporter that speaks NVMe/TCP
 VHOST_USER_PREFIX = "vhost-user:"  # before the path of its socket; see vhost_user_exports.py
@@ -128,6 +130,8 @@ def parse_nvme_address(text: str) -> str:
 
 def _access_at(address: str, given: NvmeAccess, is_nvme: bool) -> NvmeAccess:
     """Other hosts reach an export only if the operator has admitted them. Raises InvalidError."""
+    from curve_py.nvme import NvmeAccess
+
     if given.hosts or given.any_host:
         return given
     if address.startswith("unix:") or is_loopback(address):
@@ -195,6 +199,8 @@ class Exports:
         """Exports the volume at the address; starts the process if there is none. Returns also who
         was fenced by it. With `nvme` the protocol is NVMe/TCP, and else NBD. Raises CurveError.
         """
+        from curve_py.nvme import NvmeAccess
+
         access = _access_at(address, access or NvmeAccess(), nvme)
         self.release(volume)
         request: dict[str, Any] = {"verb": "add", "volume": volume, "mode": mode}

@@ -24,7 +24,6 @@ from curve_py.discovery.directory import (
 from curve_py.discovery.origin import find_origin, place_record
 from curve_py.errors import InvalidError
 from curve_py.files import write_durably
-from curve_py.local.relocation import relocate
 from curve_py.user_files import expand_home
 
 ENV_METASERVERS = "CURVE_METASERVERS"
@@ -81,6 +80,8 @@ def _made(addresses: list[str], secret: Path) -> ClusterDirectory:
     is_settled = directory.place_file.exists() and find_origin(directory) is None
     if is_settled and directory.exists and directory.secret_file.readlink() == secret:
         return directory
+    from curve_py.local.relocation import relocate  # it is seldom needed, and slow to load
+
     directory.make()
     with open(directory.lock_file, "a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)

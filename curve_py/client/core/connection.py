@@ -11,17 +11,17 @@ import threading
 from collections.abc import Sequence
 from functools import partial
 from types import TracebackType
-from typing import Self
+from typing import TYPE_CHECKING, Self
 
 from curve_py.access.credential import Credential
-from curve_py.client.core import attachment
 from curve_py.client.core.calls import run
-from curve_py.client.core.map_watch import MapWatcher
-from curve_py.client.core.native import VolumeNode, start_node
-from curve_py.client.core.stalls import StallReporter
-from curve_py.client.core.volume import Volume
 from curve_py.records.volumes import AttachMode, attach_mode
 from curve_py.service.meta_client import MetaClient, check_not_forked
+
+if TYPE_CHECKING:  # a command that opens no volume does not wait for these imports
+    from curve_py.client.core.native import VolumeNode
+    from curve_py.client.core.stalls import StallReporter
+    from curve_py.client.core.volume import Volume
 
 
 class Connection:
@@ -49,6 +49,9 @@ class Connection:
 
     def node(self) -> VolumeNode:
         """Returns the native node. The first call starts its thread."""
+        from curve_py.client.core.native import start_node
+        from curve_py.client.core.stalls import StallReporter
+
         check_not_forked(self._pid)
         with self._lock:
             if self._node is None:
@@ -114,6 +117,10 @@ class VolumeOpener:
         which a restarted program replaces it. A snapshot, "VOLUME@NAME", is always read-only.
         With `migrate`, the present exclusive attachment stays beside this one until either closes.
         """
+        from curve_py.client.core import attachment
+        from curve_py.client.core.map_watch import MapWatcher
+        from curve_py.client.core.volume import Volume
+
         connection, client = self._connection, self._client
         mode = attach_mode(mode, name)
         node = connection.node()  # first, so that a host that cannot do I/O fences no other user

@@ -1,7 +1,8 @@
 """The operations that collect what `curve health` and `curve status` judge.
 
 The leader runs `survey` and the rules (curve_py/rules/health). A client runs them itself if the
-leader is older than version 0.4.0, with only the RPCs of that leader's version.
+leader is older than version 0.4.0, with only the RPCs of that leader's version. It imports
+them only then, because they take long to load.
 """
 
 from __future__ import annotations
@@ -30,13 +31,8 @@ from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.health_pb2 import GetHealthRequest
 from curve_py.records.shares import ShareList
-from curve_py.rules.health.diagnosis import diagnose, not_permitted
-from curve_py.rules.health.disks import metaserver_disk_findings
 from curve_py.rules.health.findings import Finding, HealthReport, report_of
-from curve_py.rules.health.kubernetes import site_of_nodes
-from curve_py.rules.health.losses import contradicted_metaservers
 from curve_py.rules.health.messages import health_report
-from curve_py.rules.health.metaservers import not_served
 from curve_py.rules.health.space import is_used_up
 from curve_py.rules.health.survey import Survey
 
@@ -54,6 +50,12 @@ def check(addresses: Sequence[str]) -> Operation[HealthReport]:
     try:
         return (yield from verdict(_ANSWER_SECONDS))
     except CurveError as error:
+        from curve_py.rules.health.diagnosis import not_permitted
+        from curve_py.rules.health.disks import metaserver_disk_findings
+        from curve_py.rules.health.kubernetes import site_of_nodes
+        from curve_py.rules.health.losses import contradicted_metaservers
+        from curve_py.rules.health.metaservers import not_served
+
         if isinstance(error, ForbiddenError):
             with contextlib.suppress(CurveError):  # every role may ask this, but no revoked key
                 yield Rpc("GetClusterInfo", pb.GetClusterInfoRequest(), _RETRY_SECONDS)
@@ -74,6 +76,8 @@ def verdict(timeout_seconds: float) -> Operation[HealthReport]:
         with contextlib.suppress(UnavailableError, CurveTimeoutError, UnsupportedError):
             answer = yield Rpc("GetHealth", GetHealthRequest(), _RETRY_SECONDS)
             return (yield from for_own_key(health_report(answer)))
+    from curve_py.rules.health.diagnosis import diagnose
+
     found = yield from survey(timeout_seconds)
     if cluster.evaluates_health:
         cause = "The leader answers other calls, but twice gave no verdict."

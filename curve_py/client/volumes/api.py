@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from curve_py.client.clones import images
-from curve_py.client.clones import operations as clone_operations
 from curve_py.client.core.calls import run
 from curve_py.client.core.connection import VolumeOpener
 from curve_py.client.core.requests import get_volume
-from curve_py.client.transfers import operations as transfer_operations
-from curve_py.client.volumes import checks, headroom, operations, tracing
-from curve_py.client.volumes.checks import CopysetCheck
+from curve_py.client.volumes import operations
 from curve_py.client.volumes.conditions import VolumeCondition, get_conditions
-from curve_py.client.volumes.headroom import VolumeHeadroom
-from curve_py.client.volumes.tracing import VolumeTrace
-from curve_py.records.transfers import OnProgress
 from curve_py.records.volumes import VolumeInfo, VolumeUsage
 from curve_py.types import CHUNK_BYTES
+
+if TYPE_CHECKING:
+    from curve_py.client.volumes.checks import CopysetCheck
+    from curve_py.client.volumes.headroom import VolumeHeadroom
+    from curve_py.client.volumes.tracing import VolumeTrace
+    from curve_py.records.transfers import OnProgress
 
 
 class Volumes(VolumeOpener):
@@ -52,6 +52,8 @@ class Volumes(VolumeOpener):
         it is now. Nothing is copied, and the clone is writable at once. `size` may make it larger.
         In another `pool` than the source's, the clone is a copy that loads in the background.
         """
+        from curve_py.client.clones import operations as clone_operations
+
         return run(self._client, clone_operations.clone(source, name, size, pool))
 
     def import_image(
@@ -73,6 +75,9 @@ class Volumes(VolumeOpener):
         must have the digest `sha256` are loaded before the call returns; `progress` follows that.
         Without `sector_size`, the image decides it, and `explain` receives a sentence on how.
         """
+        from curve_py.client.clones import images
+        from curve_py.client.transfers import operations as transfer_operations
+
         options = transfer_operations.load_options(name, size, pool, rate, sector_size)
         cluster = self._connection.metaservers, self._connection.credential
         operation = images.import_image(
@@ -92,6 +97,8 @@ class Volumes(VolumeOpener):
         the task `load_id`, for at most `seconds` (CurveTimeoutError), and tells `explain` of
         delays. That task's error, a full pool or a lost sector raises.
         """
+        from curve_py.client.clones import operations as clone_operations
+
         return run(self._client, clone_operations.flatten(name, wait, seconds, explain))
 
     def get(self, name: str) -> VolumeInfo:
@@ -120,18 +127,26 @@ class Volumes(VolumeOpener):
         """Reads and compares all replicas of the volume, which may be in use meanwhile. The call
         has no time limit. It calls `progress` with the number of finished copysets and their total.
         """
+        from curve_py.client.volumes import checks
+
         return run(self._client, checks.check(name, progress))
 
     def check_attachable(self, name: str) -> None:
         """Raises UnavailableError at once if too many chunkservers are down for `open`."""
+        from curve_py.client.volumes import checks
+
         run(self._client, checks.check_attachable(name))
 
     def trace(self, name: str, seconds: float) -> VolumeTrace:
         """Measures for `seconds` where the writes of all clients spend their time."""
+        from curve_py.client.volumes import tracing
+
         return run(self._client, tracing.trace(name, seconds))
 
     def open_headroom(self, name: str, seconds: int = 3600) -> VolumeHeadroom:
         """Lets the volume write into the headroom of its full pool. 0 seconds close it."""
+        from curve_py.client.volumes import headroom
+
         return run(self._client, headroom.open_headroom(name, seconds))
 
     def resize(self, name: str, size: int | str) -> VolumeInfo:

@@ -5,21 +5,21 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from curve_py.client.clones import images
-from curve_py.client.clones import operations as clone_operations
 from curve_py.client.core.async_connection import AsyncVolumeOpener
 from curve_py.client.core.calls import run_async
 from curve_py.client.core.requests import get_volume
-from curve_py.client.transfers import operations as transfer_operations
-from curve_py.client.volumes import checks, headroom, operations, tracing
-from curve_py.client.volumes.checks import CopysetCheck
+from curve_py.client.volumes import operations
 from curve_py.client.volumes.conditions import VolumeCondition, get_conditions
-from curve_py.client.volumes.headroom import VolumeHeadroom
-from curve_py.client.volumes.tracing import VolumeTrace
-from curve_py.records.transfers import OnProgress
 from curve_py.records.volumes import VolumeInfo, VolumeUsage
 from curve_py.types import CHUNK_BYTES
+
+if TYPE_CHECKING:
+    from curve_py.client.volumes.checks import CopysetCheck
+    from curve_py.client.volumes.headroom import VolumeHeadroom
+    from curve_py.client.volumes.tracing import VolumeTrace
+    from curve_py.records.transfers import OnProgress
 
 
 class AsyncVolumes(AsyncVolumeOpener):
@@ -53,6 +53,8 @@ class AsyncVolumes(AsyncVolumeOpener):
         it is now. Nothing is copied, and the clone is writable at once. `size` may make it larger.
         In another `pool` than the source's, the clone is a copy that loads in the background.
         """
+        from curve_py.client.clones import operations as clone_operations
+
         return await run_async(self._client, clone_operations.clone(source, name, size, pool))
 
     async def import_image(
@@ -74,6 +76,9 @@ class AsyncVolumes(AsyncVolumeOpener):
         must have the digest `sha256` are loaded before the call returns; `progress` follows that.
         Without `sector_size`, the image decides it, and `explain` receives a sentence on how.
         """
+        from curve_py.client.clones import images
+        from curve_py.client.transfers import operations as transfer_operations
+
         options = transfer_operations.load_options(name, size, pool, rate, sector_size)
         cluster = (self._connection.metaservers, self._connection.credential)
         operation = images.import_image(
@@ -93,6 +98,8 @@ class AsyncVolumes(AsyncVolumeOpener):
         the task `load_id`, for at most `seconds` (CurveTimeoutError), and tells `explain` of
         delays. That task's error, a full pool or a lost sector raises.
         """
+        from curve_py.client.clones import operations as clone_operations
+
         return await run_async(self._client, clone_operations.flatten(name, wait, seconds, explain))
 
     async def get(self, name: str) -> VolumeInfo:
@@ -122,18 +129,26 @@ class AsyncVolumes(AsyncVolumeOpener):
         """Reads and compares all replicas of the volume, which may be in use meanwhile. The call
         has no time limit. It calls `progress` with the number of finished copysets and their total.
         """
+        from curve_py.client.volumes import checks
+
         return await run_async(self._client, checks.check(name, progress))
 
     async def check_attachable(self, name: str) -> None:
         """Raises UnavailableError at once if too many chunkservers are down for `open`."""
+        from curve_py.client.volumes import checks
+
         await run_async(self._client, checks.check_attachable(name))
 
     async def trace(self, name: str, seconds: float) -> VolumeTrace:
         """Measures for `seconds` where the writes of all clients spend their time."""
+        from curve_py.client.volumes import tracing
+
         return await run_async(self._client, tracing.trace(name, seconds))
 
     async def open_headroom(self, name: str, seconds: int = 3600) -> VolumeHeadroom:
         """Lets the volume write into the headroom of its full pool. 0 seconds close it."""
+        from curve_py.client.volumes import headroom
+
         return await run_async(self._client, headroom.open_headroom(name, seconds))
 
     async def resize(self, name: str, size: int | str) -> VolumeInfo:

@@ -12,7 +12,6 @@ from curve_py.client.core.requests import (
     check_stripes,
     get_volume,
 )
-from curve_py.luks.header import HEADER_BYTES, LABEL, LABEL_VALUE
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
 from curve_py.qos import check_limits
@@ -40,6 +39,8 @@ def create_volume(
 ) -> Operation[VolumeInfo]:
     check_stripes(stripe_unit_bytes, stripe_count)
     if encrypted:
+        from curve_py.luks.header import HEADER_BYTES, LABEL, LABEL_VALUE
+
         size, labels = (
             parse_volume_size(size) + HEADER_BYTES,
             {LABEL: LABEL_VALUE, **(labels or {})},

@@ -51,7 +51,7 @@ ROUTES = {
 
 def value_for(parameter):
     """A text that the parser accepts."""
-    kind = parameter.get_runtime_param().annotation
+    kind = parameter.type_descriptor.annotation
     if isinstance(kind, EnumType):
         return str(next(iter(kind)).value)
     return get_args(kind)[0] if get_origin(kind) is Literal else str(parameter.min or 1)

@@ -17,7 +17,7 @@ import pytest
 from harness.wait import eventually_async
 
 from curve_py.client import AsyncCluster, AttachMode, Cluster
-from curve_py.client.core import async_connection, connection
+from curve_py.client.core import async_connection
 from curve_py.client.core.native import READ, WRITE, VolumeNode, start_node
 from curve_py.client.core.volume import Volume
 from curve_py.errors import ClosedError, ConfigError, InvalidError
@@ -41,7 +41,7 @@ def test_nobody_loses_a_volume_that_cannot_be_opened_here(monkeypatch: pytest.Mo
     with Cluster(["127.0.0.1:1"], SECRET) as cluster:
         monkeypatch.setattr(cluster.client, "call", call)
         with monkeypatch.context() as patched:
-            patched.setattr(connection, "start_node", no_node)
+            patched.setattr("curve_py.client.core.native.start_node", no_node)
             with pytest.raises(ConfigError):
                 cluster.volumes().open("v")
         assert asked == []
