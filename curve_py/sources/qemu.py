@@ -32,7 +32,7 @@ from curve_py.sources.source import Source
 
 _CONNECTIONS = 16
 _SECTOR_BYTES = 512  # some formats can be read only in these
-_MAP_BYTES = 1024**3  # of the disk, for one question about holes
+_MAP_BYTES = 3 * 1024**3  # of the disk, for one question about holes; NBD allows less than 4 GiB
 _TAIL_SEARCH_BYTES = 1024**4
 _FILE = {"driver": "nbd", "server": {"type": "fd", "str": "4"}}
 # qemu-nbd takes a listening socket only as systemd passes one: as descriptor 3, with its own PID.

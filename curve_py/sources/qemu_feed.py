@@ -45,6 +45,7 @@ class QemuFeed:
         self.is_open = False  # QEMU has opened the image
         self._cache = _BlockCache(file)
         self._connection = connection
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, _BLOCK_BYTES)
         self._send_lock = threading.Lock()
         self.failure: tuple[Exception] | None = None  # a new tuple for each failed request
 
@@ -80,7 +81,9 @@ class QemuFeed:
             self.failure = (error,)
             code, pieces = _EIO, []
         with self._send_lock, suppress(OSError):
-            self._connection.sendall(b"".join([_REPLY.pack(_REPLY_MAGIC, code, cookie), *pieces]))
+            parts = [_REPLY.pack(_REPLY_MAGIC, code, cookie), *pieces]
+            for part in [b"".join(parts)] if size < _BLOCK_BYTES else parts:
+                self._connection.sendall(part)
 
     def _may_pad(self, data: bytes, missing_bytes: int) -> bool:
         """qcow2 counts a compressed cluster in sectors, and its data need not fill the last one."""

@@ -73,9 +73,11 @@ def temporary_copy(name: str, pieces: Iterable[bytes]) -> io.FileIO:
     with ExitStack() as on_failure:
         try:
             file = on_failure.enter_context(tempfile.TemporaryFile(buffering=0, dir=directory))
-            size_bytes = 0
-            for piece in _joined(pieces):
-                _check_room(name, directory, size_bytes + len(piece))
+            size_bytes = checked_bytes = 0
+            for piece in filter(None, pieces):
+                if size_bytes + len(piece) > checked_bytes:
+                    _check_room(name, directory, size_bytes + len(piece))
+                    checked_bytes = size_bytes + WINDOW_BYTES
                 write_sparse(file.fileno(), size_bytes, piece)
                 size_bytes += len(piece)
             file.truncate(size_bytes)
@@ -90,17 +92,6 @@ def _directory() -> str:
     """Many systems keep /tmp in memory."""
     is_usable = not os.environ.get("TMPDIR") and os.access("/var/tmp", os.W_OK)
     return "/var/tmp" if is_usable else tempfile.gettempdir()
-
-
-def _joined(pieces: Iterable[bytes]) -> Iterator[bytearray]:
-    """Whole windows, so that the holes of the copy are aligned."""
-    pending = bytearray()
-    for piece in pieces:
-        pending += piece
-        if whole_bytes := len(pending) - len(pending) % WINDOW_BYTES:
-            yield pending[:whole_bytes]
-            del pending[:whole_bytes]
-    yield pending
 
 
 def _check_room(name: str, directory: str, size_bytes: int) -> None:

@@ -28,6 +28,7 @@ from curve_py.cli.task.transfers import report_load
 from curve_py.client import Cluster, VolumeInfo
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
+from curve_py.jobs.allocator import keep_buffers
 from curve_py.local.running import check_running
 
 _DAMAGED = 3
@@ -79,6 +80,7 @@ def run(
         raise InvalidError(
             "--size and --pool are only for a volume, and --skip-damaged is only for --output."
         )
+    keep_buffers()
     output, url = Output(json), repository_url(url, dir)
     if key_file:
         _warn_if_plain(output, backup, url, dir)

@@ -15,6 +15,7 @@ from curve_py.cli.options import DirOption, JsonOption, PoolOption, SectorSizeOp
 from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import following, report_load
 from curve_py.client import Cluster
+from curve_py.jobs.allocator import keep_buffers
 from curve_py.sources.formats import FORMAT_WORDS
 
 
@@ -44,6 +45,7 @@ def run(
     until it is loaded. A local file, a compressed image and one with --sha256 are loaded before the
     command returns.
     """
+    keep_buffers()
     output, choices = Output(json), list[str]()
     with Cluster.connect(dir) as cluster:
         with following(output) as progress:
