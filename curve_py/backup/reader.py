@@ -1,7 +1,8 @@
 """Reads the content of a backup. Every frame is checked before any of its bytes is used.
 
-Restores, mirrors and verifications read pack by pack, in *steps* of one request each. `read` serves
-a client that waits for one place, and asks every pack that has a part of it.
+Restores, mirrors and verifications read pack by pack, in *steps* of one request each. Where that
+would cost a volume too many small writes, a step joins what several packs have of one stretch.
+`read` serves a client that waits for one place, and asks every pack that has a part of it.
 
 Calls block. Several threads may share a reader.
 """
@@ -12,6 +13,7 @@ import contextlib
 import threading
 from collections.abc import Callable, Generator, Iterable, Iterator
 from functools import lru_cache
+from itertools import chain
 from typing import NamedTuple
 
 from curve_py.backup import age, documents
@@ -28,11 +30,12 @@ from curve_py.types import BLOCK_BYTES
 
 _INDEXES_CACHED = 8
 _INDEX_THREADS = 4
+_WRITES_PER_REQUEST = 16  # So many writes to a volume cost as much as one request to a bucket.
 Piece = tuple[int, memoryview]  # an offset in the volume, and the content there
 
 
 class Step(NamedTuple):
-    """Frames of one pack, in the order in which they are stored."""
+    """Frames in the order in which they are stored. Only `volume_steps` mixes packs."""
 
     segment: int
     frames: list[Frame]
@@ -47,7 +50,13 @@ class Step(NamedTuple):
     def size_bytes(self) -> int:
         return sum(frame.live.bit_count() for frame in self.frames) * BLOCK_BYTES
 
+    @property
+    def is_joined(self) -> bool:
+        return self.frames[0].pack != self.frames[-1].pack
+
     def is_small(self) -> bool:
+        if self.is_joined:
+            return False
         return (
             self.frames[-1].offset + self.frames[-1].length - self.frames[0].offset < WINDOW_BYTES
         )
@@ -87,6 +96,7 @@ class BackupReader:
         offset: int = 0,
         step_bytes: int = STEP_BYTES_MAX,
         *,
+        for_volume: bool = False,
         is_needed: Callable[[int], bool] = lambda _window_offset: True,
         skip_index: Callable[[int, CorruptError], None] | None = None,
         throttle: Throttle | None = None,
@@ -107,7 +117,7 @@ class BackupReader:
                 return []
             starts = ((frame, _window_offset(number, frame)) for frame in frames)
             needed = (f for f, at in starts if at + WINDOW_BYTES > offset and is_needed(at))
-            return steps_of(number, needed, step_bytes)
+            return (volume_steps if for_volume else steps_of)(number, needed, step_bytes)
 
         numbers = sorted(n for n in self.segments if n >= offset // SEGMENT_BYTES)
         plans = in_order(plan, numbers, _INDEX_THREADS, throttle, self.has_small_index)
@@ -119,7 +129,32 @@ class BackupReader:
         return number not in self.segments or self.segments[number].has_small_index
 
     def pieces(self, step: Step, end: int) -> Iterator[Piece]:
-        """The runs of live blocks, cut off at `end`. It decodes one frame at a time."""
+        """The runs of live blocks, each within a window, cut off at `end`."""
+        return self._joined_pieces(step, end) if step.is_joined else self._pack_pieces(step, end)
+
+    def _joined_pieces(self, step: Step, end: int) -> Iterator[Piece]:
+        masks: dict[int, int] = {}
+        for frame in sorted(step.frames):
+            masks[step.offset_of(frame)] = masks.get(step.offset_of(frame), 0) | frame.live
+        start = min(masks)
+        packs = steps_of(step.segment, step.frames)
+        content = memoryview(self._gather(packs, start, max(masks) + WINDOW_BYTES))
+        for window_offset, mask in masks.items():
+            for _, offset, size in ranges_of(window_offset, mask, end):
+                yield offset, content[offset - start :][:size]
+
+    def _gather(self, steps: list[Step], start: int, end: int) -> bytearray:
+        """`start` is the offset of a window, and no frame lies before it."""
+        content = bytearray(end - start)
+
+        def fill(step: Step) -> None:
+            for offset, data in self.pieces(step, end):
+                memoryview(content)[offset - start :][: len(data)] = data
+
+        list(in_order(fill, steps, 4) if len(steps) > 1 else map(fill, steps))
+        return content
+
+    def _pack_pieces(self, step: Step, end: int) -> Iterator[Piece]:
         with self.noting_flaw(step.segment, step.frames[0].pack):
             for frame, stored in self.fetch(step.frames):
                 blocks = memoryview(self.decode(frame, stored))
@@ -136,19 +171,12 @@ class BackupReader:
 
     def read(self, offset: int, size: int) -> bytearray:
         first, end = offset // WINDOW_BYTES, -(-(offset + size) // WINDOW_BYTES)
-        content = bytearray((end - first) * WINDOW_BYTES)
         frames: dict[int, list[Frame]] = {}
         for number, window in (divmod(each, SEGMENT_WINDOWS) for each in range(first, end)):
             frames.setdefault(number, []).extend(self._windows(number).get(window, ()))
-
-        def fill(step: Step) -> None:
-            for start, data in self.pieces(step, offset + size):
-                at = start - first * WINDOW_BYTES
-                content[at : at + len(data)] = data
-
         steps = [step for number, found in frames.items() for step in steps_of(number, found)]
-        list(in_order(fill, steps, 4) if len(steps) > 1 else map(fill, steps))
-        del content[: offset % WINDOW_BYTES], content[size:]
+        content = self._gather(steps, first * WINDOW_BYTES, offset + size)
+        del content[: offset % WINDOW_BYTES]
         return content
 
     def close(self) -> None:
@@ -240,7 +268,33 @@ def steps_of(number: int, frames: Iterable[Frame], step_bytes: int = STEP_BYTES_
             size_bytes = 0
         groups[-1].append(frame)
         size_bytes += frame.live.bit_count() * BLOCK_BYTES
-    groups.sort(key=min)
+    return _in_sequence(number, groups)
+
+
+def volume_steps(number: int, frames: Iterable[Frame], step_bytes: int) -> list[Step]:
+    """Like `steps_of`, unless reading by offset saves more writes than its requests are worth."""
+    stretches: dict[int, list[Frame]] = {}
+    for frame in sorted(frames, key=lambda frame: (frame.pack, frame.offset)):
+        stretches.setdefault(frame.window * WINDOW_BYTES // step_bytes, []).append(frame)
+    masks: dict[int, int] = {}
+    saved_writes = 0
+    for frame in chain(*stretches.values()):
+        masks[frame.window] = masks.get(frame.window, 0) | frame.live
+        saved_writes += _run_count(frame.live)
+    saved_writes -= sum(map(_run_count, masks.values()))
+    by_pack = steps_of(number, chain(*stretches.values()), step_bytes)
+    requests = sum(len({frame.pack for frame in each}) for each in stretches.values())
+    if saved_writes <= _WRITES_PER_REQUEST * max(0, requests - len(by_pack)):
+        return by_pack
+    return _in_sequence(number, stretches.values())
+
+
+def _run_count(mask: int) -> int:
+    return (mask & ~(mask << 1)).bit_count()
+
+
+def _in_sequence(number: int, groups: Iterable[list[Frame]]) -> list[Step]:
+    groups = sorted(groups, key=min)
     ends = [_window_offset(number, min(group)) for group in groups[1:]]
     ends.append((number + 1) * SEGMENT_BYTES)
     return [Step(number, group, end) for group, end in zip(groups, ends, strict=False)]

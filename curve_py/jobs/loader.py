@@ -148,7 +148,10 @@ class LoadJob(Job):
                 yield _Step(offset, size, offset + size, copy)
             return
         step_bytes, fetched = self._throttle.step_bytes, self._fetched
-        for step in source.steps(start, step_bytes, is_needed=lambda at: at not in fetched):
+        steps = source.steps(
+            start, step_bytes, for_volume=True, is_needed=lambda at: at not in fetched
+        )
+        for step in steps:
             unpack = partial(self._unpack, source, base, step)
             yield _Step(step.offset, step.size_bytes, step.done_bytes, unpack)
 

@@ -18,7 +18,7 @@ from curve_py.backup.blocks import WINDOW_BYTES
 from curve_py.backup.changes import Changes, Snapshot
 from curve_py.backup.documents import SEGMENT_BYTES
 from curve_py.backup.parallel import in_order
-from curve_py.backup.reader import BackupReader, Step, ranges_of, steps_of
+from curve_py.backup.reader import BackupReader, Step, ranges_of, volume_steps
 from curve_py.errors import CurveError
 from curve_py.mirror.documents import Member, RoundDocument, number_of
 from curve_py.mirror.sending import Pass
@@ -112,7 +112,7 @@ class _Applying:
             dead[frame.window] = dead.get(frame.window, 0) & ~frame.live
         steps = [_Step(number, partial(self._erase, number, dead))] if any(dead.values()) else []
         later = (each for each in frames if number_of(each.pack) > self._applied)
-        for step in steps_of(number, later, self._step_bytes):
+        for step in volume_steps(number, later, self._step_bytes):
             work = partial(self._write, step, held)
             steps.append(_Step(number, work, step.size_bytes, step.is_small()))
         return steps

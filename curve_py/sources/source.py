@@ -37,7 +37,7 @@ class PackedSource(Source, Protocol):
     """A source that is cheaper to read in its own order than by offset. See `BackupReader`."""
 
     def steps(
-        self, offset: int, step_bytes: int, *, is_needed: Callable[[int], bool]
+        self, offset: int, step_bytes: int, *, for_volume: bool, is_needed: Callable[[int], bool]
     ) -> Generator[Step]: ...
 
     def pieces(self, step: Step, end: int) -> Iterator[Piece]: ...

@@ -16,12 +16,12 @@ from curve_py.proto import transfer_pb2 as pb
 
 @pytest.fixture
 def chain(tmp_path):
-    """Later packs have a block in each window of the first backup."""
+    """Later packs have a few blocks within each pack of the first backup."""
     history = History(tmp_path / "repository")
-    history.pack_bytes = 2 * MIB
-    history.back_up(history.snapshot([*range(96), FAR]))
-    for first in (1, 2):
-        history.back_up(history.snapshot(range(first, 96, 16), [40 + first]))
+    history.pack_bytes = 8 * MIB
+    history.back_up(history.snapshot([*range(256), FAR]))
+    for first in (2, 4):
+        history.back_up(history.snapshot(range(first, 256, 48), [40 + first]))
     return history
 
 
@@ -49,7 +49,7 @@ def test_restores_read_each_pack_once(chain, tmp_path, monkeypatch):
     eventually(job.report, holds=lambda report: report.ended)
     job.stop()
     job.thread.join()
-    assert list(Counter(key for key in reads if key.endswith(".pack")).values()) == [2] * 6
+    assert list(Counter(key for key in reads if key.endswith(".pack")).values()) == [2] * 5
     assert blocks_in(written) == chain.snapshots[-1].blocks
 
 
@@ -64,13 +64,25 @@ def test_a_restore_can_resume_after_each_step(chain, step_bytes):
         assert kept == wanted
 
 
+def test_a_volume_gets_whole_windows_where_few_packs_alternate(tmp_path):
+    history = History(tmp_path)
+    history.back_up(history.snapshot([*range(64), 80, FAR]))
+    history.back_up(history.snapshot(range(0, 64, 2), [63]))
+    reader = reader_of(history)
+    steps = list(reader.steps(0, 2 * MIB, for_volume=True))
+    pieces = [piece for step in steps for piece in reader.pieces(step, reader.size_bytes)]
+    assert [len(data) // BLOCK for _, data in pieces] == [16, 16, 16, 15, 1, 1]
+    assert [step.done_bytes for step in steps[:3]] == [2 * MIB, 5 * MIB, FAR * BLOCK]
+    assert blocks_in(pieces) == history.snapshots[-1].blocks
+
+
 def test_a_corrupt_frame_loses_only_its_own_blocks(chain, tmp_path):
     [pack] = chain.files("000003-*/*.pack")
     pack.write_bytes(b"rot" + pack.read_bytes()[3:])
     lost = chain.catalog.restore_to_file("disk@s3", tmp_path / "image", skip_damaged=True)
-    assert lost == [(2 * BLOCK, BLOCK)]
+    assert lost == [(4 * BLOCK, BLOCK)]
     with open(tmp_path / "image", "rb") as image:
-        wanted = chain.snapshots[-1].blocks | {2: bytes(BLOCK)}
+        wanted = chain.snapshots[-1].blocks | {4: bytes(BLOCK)}
         assert image.read(96 * BLOCK) == b"".join(wanted.get(b, bytes(BLOCK)) for b in range(96))
 
 
