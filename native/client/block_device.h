@@ -31,6 +31,9 @@ struct IoRequest : base::ListHook {
   uint8_t* status_bits = nullptr;  // kBlockStatus: one bit per 4 KiB sector of the range (range
                                    // sector-aligned): 1 written
   uint64_t changed_since = 0;      // kBlockStatus: a snapshot's id; then 1 may differ from it
+  // kBlockStatus: the caller needs only the first run of equal bits. The device may lower `bytes`
+  // to any length that includes the end of that run.
+  bool first_run_only = false;
   void (*done)(IoRequest* request) = nullptr;
   void* owner = nullptr;
   Code code = Code::kOk;  // when done
@@ -39,10 +42,11 @@ struct IoRequest : base::ListHook {
   uint32_t pieces_left = 0;
   uint64_t split_bytes = 0;  // of `bytes`, that pieces were made of
   uint64_t started_ns = 0;
-  // kBlockStatus asks about few chunks at first, because the answers may rule out all the others.
+  // Of a request that skips empty chunks (skipping.cc):
   uint64_t serial = 0;
   uint32_t pieces_max = 0;  // in flight
   bool awaits_answers = false;
+  bool has_set_bits = false, has_clear_bits = false;  // so far
 };
 
 class BlockDevice {

@@ -338,7 +338,11 @@ void VolumeClientState::on_reply(Link* link, wire::Frame& frame) {
       return complete_read(piece, frame);
     case wire::FrameType::kBlockStatus:
     case wire::FrameType::kChanged:
-      return complete_block_status(piece, frame, reply.empty_chunks);
+      note_empty_chunks(*piece, reply.empty_chunks);
+      return complete_block_status(piece, frame);
+    case wire::FrameType::kZero:
+      note_empty_chunks(*piece, reply.empty_chunks);
+      [[fallthrough]];
     default:
       NearReads::change_ended(*piece, &frame);
       finish_piece(piece, Code::kOk);
@@ -435,6 +439,7 @@ void VolumeClientState::wait_for_space(Piece* piece, bool counts) {
   lacking_space.push_back(piece);
   if (!space_retry.armed()) loop.arm(&space_retry, loop.now_ns() + kSpaceRetryNs);
   dispatch_waiting(piece->copyset);
+  open_window(piece->request);  // the rest of a discard may free the space that this piece needs
 }
 
 void VolumeClientState::retry_for_space() {

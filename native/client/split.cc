@@ -29,18 +29,6 @@ uint32_t touched_sectors(uint32_t offset_bytes, uint32_t bytes) {
   return (offset_bytes + bytes - 1) / kSectorBytes - offset_bytes / kSectorBytes + 1;
 }
 
-void clear_bits(uint8_t* bits, uint64_t first, uint64_t count) {
-  for (uint64_t at = first, end = first + count; bits && at < end;) {
-    if (const uint64_t bytes = (end - at) / 8; at % 8 == 0 && bytes != 0) {
-      std::memset(bits + at / 8, 0, bytes);
-      at += 8 * bytes;
-    } else {
-      bits[at / 8] &= ~(1u << at % 8);
-      ++at;
-    }
-  }
-}
-
 // A store writes a piece of whole blocks to its disk once, and any other piece twice. The unaligned
 // edges of a large write therefore become pieces of their own. Returns the length of the next
 // piece.
@@ -72,6 +60,12 @@ void copy_to_iov(std::span<const iovec> iov, uint64_t at, std::span<const std::b
   walk_iov(iov, at, from.size(), [&](std::byte* part, size_t done, size_t n) {
     std::memcpy(part, from.data() + done, n);
   });
+}
+
+Copyset* VolumeClientState::copyset_of(uint32_t chunk) const {
+  return copysets[base::copyset_index(map.placement_id, base::region_of(map.layout, chunk),
+                                      static_cast<uint32_t>(copysets.size()))]
+      .get();
 }
 
 // Takes the next bytes of the request. Invariant: everything but the first and last piece of a
@@ -118,17 +112,11 @@ bool VolumeClientState::make_piece(IoRequest* request, Piece* piece) {
   request->split_bytes += take;
   if (request->type == IoType::kDiscard && take % kSectorBytes)
     return false;  // an edge: nothing to give back
-  Copyset* copyset =
-      copysets[base::copyset_index(map.placement_id, base::region_of(map.layout, range.chunk),
-                                   static_cast<uint32_t>(copysets.size()))]
-          .get();
-  if (request->type == IoType::kBlockStatus && copyset->empty.serial == request->serial &&
-      copyset->empty.first <= range.chunk && range.chunk < copyset->empty.end) {
-    clear_bits(request->status_bits, request_at / kSectorBytes, take / kSectorBytes);
+  if (piece->type != wire::FrameType::kRead && piece->type != wire::FrameType::kWrite &&
+      skip_if_empty(request, range.chunk, request_at))
     return false;
-  }
   piece->request = request;
-  piece->copyset = copyset;
+  piece->copyset = copyset_of(range.chunk);
   piece->chunk = range.chunk;
   piece->offset_bytes = range.offset_bytes;
   piece->bytes = piece->wanted_bytes = take;

@@ -27,6 +27,7 @@
 #include <string>
 #include <vector>
 
+#include "native/client/empty_chunks.h"
 #include "native/client/link_tests.h"
 #include "native/client/near_reads.h"
 #include "native/client/volume_client.h"
@@ -108,10 +109,6 @@ struct Copyset {
   // sent again with each try. 0: any number.
   uint32_t changes = 0, changes_max = 0;
   base::List<Piece> waiting;  // those that change nothing go first
-  // What its leader has told the kBlockStatus request with this serial: these chunks are empty.
-  struct {
-    uint64_t serial = 0, first = 0, end = 0;
-  } empty;
   std::unique_ptr<NearState> near;
 };
 
@@ -132,7 +129,7 @@ struct VolumeClientState {
   std::unique_ptr<Piece[]> pieces;
   std::vector<uint32_t> free_pieces;
   uint64_t inflight_bytes = 0;
-  uint64_t status_serial = 0;
+  EmptyChunks empty_chunks{map.copysets.size()};
   uint64_t dials = 0;               // R13: counter of the newest connection, whatever its link
   base::List<IoRequest> waiting;    // not fully split
   base::List<IoRequest> completed;  // `done` runs from the loop
@@ -162,6 +159,8 @@ struct VolumeClientState {
   bool has_room() const;
   uint32_t admit_piece(IoRequest* request);  // returns the bytes of data that it transfers
   void end_split(IoRequest* request);
+  static void stop_splitting(IoRequest* request);
+  void open_window(IoRequest* request);
   void finish_piece(Piece* piece, Code code);
   void finish_request(IoRequest* request);
   void finish_later(IoRequest* request);
@@ -172,12 +171,18 @@ struct VolumeClientState {
   void complete_read(Piece* piece, wire::Frame& frame);
   bool is_intact(const Piece& read, const wire::Frame& frame);
   void deliver(Piece* read, const wire::Frame& frame);
-  void begin_block_status(IoRequest* request);
-  void complete_block_status(Piece* piece, const wire::Frame& frame, uint32_t empty_chunks);
+
+  // skipping empty chunks (skipping.cc)
+  void begin_skipping(IoRequest* request);
+  uint64_t empty_stripes(const IoRequest& request, uint32_t stripe) const;
+  bool skip_if_empty(IoRequest* request, uint32_t chunk, uint64_t request_at);
+  void note_empty_chunks(const Piece& piece, uint32_t count);
+  void complete_block_status(Piece* piece, const wire::Frame& frame);
 
   // splitting (split.cc)
   bool make_piece(IoRequest* request,
                   Piece* piece);  // false: nothing is to be done for these bytes
+  Copyset* copyset_of(uint32_t chunk) const;
   void fill_payload(IoRequest* request, Piece* piece);
   void fill_zeros(Piece* piece);
   bool intact(const Piece& piece) const;  // the data still is what the checksums were computed of

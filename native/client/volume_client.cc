@@ -95,7 +95,7 @@ void VolumeClientState::submit(IoRequest* request) {
     request->split_bytes = request->bytes;
     return finish_later(request);
   }
-  if (request->type == IoType::kBlockStatus) begin_block_status(request);
+  begin_skipping(request);
   if (throttle.applies_to(*request)) {
     throttle.hold(request);
     admit();
@@ -125,7 +125,10 @@ void VolumeClientState::admit_throttled() {
     if (!request) return loop.arm(&throttle_due, throttle.due_ns());
     const bool is_first = request->split_bytes == 0;
     throttle.charge(*request, is_first, admit_piece(request));
-    if (request->split_bytes == request->bytes) end_split(request);
+    // A discard has paid with its first piece. It goes on in `waiting` when an answer comes.
+    const bool is_split = request->split_bytes == request->bytes;
+    request->awaits_answers = !is_split && request->pieces_left >= request->pieces_max;
+    if (is_split || request->awaits_answers) end_split(request);
   }
 }
 
@@ -152,6 +155,22 @@ void VolumeClientState::end_split(IoRequest* request) {
   if (request->pieces_left == 0) finish_later(request);  // no piece was needed
 }
 
+// The request ends with the pieces that it has.
+void VolumeClientState::stop_splitting(IoRequest* request) {
+  if (request->split_bytes == request->bytes) return;
+  // It leaves `waiting` or the throttle; the next one waits for the same event.
+  if (!std::exchange(request->awaits_answers, false)) request->unlink();
+  request->bytes = request->split_bytes;
+}
+
+// The request's further pieces no longer wait for the answers to its earlier ones.
+void VolumeClientState::open_window(IoRequest* request) {
+  request->pieces_max = std::max(request->pieces_max, options.inflight_pieces_max);
+  if (!std::exchange(request->awaits_answers, false)) return;
+  waiting.push_back(request);
+  admit();
+}
+
 // A piece has a copy of what it writes; what no piece was made of is still in the owner's memory.
 void VolumeClientState::disown(IoRequest* request) {
   request->iov = {};
@@ -159,9 +178,7 @@ void VolumeClientState::disown(IoRequest* request) {
   if (is_change(request->type) && !std::exchange(request->disowned_change, true))
     ++disowned_changes;
   if (request->split_bytes == request->bytes) return;
-  // It leaves `waiting` or the throttle; the next one waits for the same event.
-  if (!std::exchange(request->awaits_answers, false)) request->unlink();
-  request->bytes = request->split_bytes;
+  stop_splitting(request);
   request->code = Code::kCancelled;
   if (request->pieces_left == 0) finish_later(request);
 }
@@ -299,32 +316,6 @@ void VolumeClientState::deliver(Piece* read, const wire::Frame& frame) {
   copy_to_iov(read->request->iov, read->request_at,
               frame.payload.bytes().subspan(read->crop_bytes, read->wanted_bytes));
   finish_piece(read, Code::kOk);
-}
-
-void VolumeClientState::begin_block_status(IoRequest* request) {
-  request->serial = ++status_serial;
-  request->pieces_max = 1 + map.layout.stripe_count;
-}
-
-void VolumeClientState::complete_block_status(Piece* piece, const wire::Frame& frame,
-                                              uint32_t empty_chunks) {
-  if (empty_chunks == 0) {
-    ++piece->request->pieces_max;
-  } else {
-    piece->copyset->empty = {piece->request->serial, piece->chunk,
-                             uint64_t{piece->chunk} + empty_chunks};
-  }
-  const auto bits = frame.body.subspan(sizeof(wire::ReplyBody));
-  const uint32_t sectors = piece->bytes / kSectorBytes;
-  const uint64_t first = piece->request_at / kSectorBytes;
-  uint8_t* out = piece->request->status_bits;
-  for (uint32_t i = 0; out && i < sectors; ++i) {
-    const bool written = (static_cast<uint8_t>(bits[i / 8]) >> (i % 8)) & 1;
-    const uint64_t at = first + i;
-    out[at / 8] = static_cast<uint8_t>((out[at / 8] & ~(1u << (at % 8))) |
-                                       static_cast<unsigned>(written) << (at % 8));
-  }
-  finish_piece(piece, Code::kOk);
 }
 
 // ---- the public face ----

@@ -19,7 +19,7 @@ curve_test(copyset_test
           backfill/refill_test.cc
           control/membership_test.cc control/pruning_test.cc control/write_off_test.cc
           fitness/fitness_test.cc flush/background_test.cc frontend/fair_queues_test.cc
-          frontend/io_meter_test.cc frontend/near_test.cc frontend/rounds_test.cc layers/layers_test.cc
+          frontend/io_meter_test.cc frontend/near_test.cc frontend/rounds_test.cc frontend/skipping_test.cc layers/layers_test.cc
           layers/loading_test.cc layers/packing_test.cc repair/repair_load_test.cc
           repair/repair_test.cc repair/unreadable_test.cc
           scrub/scrub_test.cc server/format_test.cc server/links_test.cc

@@ -4,12 +4,13 @@
 #include <cstring>
 
 #include "native/base/log.h"
+#include "native/client/status_bits.h"
 #include "native/export/nbd_session.h"
 
 namespace curve::exports {
 namespace {
 
-constexpr uint64_t kStatusBytesMax = 1ull << 30;  // of the volume, looked at by one BLOCK_STATUS
+constexpr uint64_t kStatusBytesMax = 1ull << 30;  // of the volume, for a list of extents
 constexpr uint32_t kExtentsMax = 4096;            // in one reply
 constexpr size_t kWaitingRequestsMax = 1024;      // of a connection that may not begin yet
 
@@ -164,7 +165,7 @@ void NbdSession::count(NbdRequest* request, uint64_t bytes) {
   request->held_bytes = bytes;
 }
 
-// Memory for the data of a read or write.
+// Memory for the data of a read or write, or for the bits of a block status.
 void NbdSession::hold(NbdRequest* request, uint64_t bytes) {
   count(request, bytes);
   for (uint64_t at = 0; at < bytes; at += kIoBytesMax) {
@@ -231,11 +232,13 @@ void NbdSession::submit(NbdRequest* request) {
     default: {  // kBlockStatus: whole sectors, not too many
       request->type = IoType::kBlockStatus;
       const uint64_t first = request->asked_offset / kSectorBytes * kSectorBytes;
+      request->first_run_only = request->flags & nbd::kReqOne;
+      const uint64_t bytes_max = request->first_run_only ? UINT32_MAX : kStatusBytesMax;
       const uint64_t end =
-          request->asked_offset + std::min<uint64_t>(request->asked_bytes, kStatusBytesMax);
+          request->asked_offset + std::min<uint64_t>(request->asked_bytes, bytes_max);
       request->offset_bytes = first;
       request->bytes = (end + kSectorBytes - 1) / kSectorBytes * kSectorBytes - first;
-      request->data.push_back(pool_.take((request->bytes / kSectorBytes + 7) / 8));
+      hold(request, (request->bytes / kSectorBytes + 7) / 8);
       request->status_bits = reinterpret_cast<uint8_t*>(request->data[0].data());
     }
   }
@@ -334,16 +337,13 @@ void NbdSession::reply_block_status(NbdRequest* request) {
       .u64(request->cookie);
   const size_t length_at = scratch_.size();
   w.u32(0).u32(kAllocationId);
-  const auto written = [&](uint64_t at) {
-    const uint64_t sector = (at - request->offset_bytes) / kSectorBytes;
-    return (request->status_bits[sector / 8] >> (sector % 8)) & 1;
-  };
+  const uint64_t sectors = request->bytes / kSectorBytes;
   uint32_t extents = 0;
   for (uint64_t at = begin; at < end && extents < (one ? 1 : kExtentsMax); ++extents) {
-    const auto state = written(at);
-    uint64_t to = at / kSectorBytes * kSectorBytes + kSectorBytes;
-    while (to < end && written(to) == state) to += kSectorBytes;
-    to = std::min(to, end);
+    const uint64_t sector = (at - request->offset_bytes) / kSectorBytes;
+    const bool state = client::bit_at(request->status_bits, sector);
+    const uint64_t next = client::end_of_run(request->status_bits, sector, sectors, state);
+    const uint64_t to = std::min(request->offset_bytes + next * kSectorBytes, end);
     w.u32(static_cast<uint32_t>(to - at)).u32(state ? 0 : nbd::kStateHole | nbd::kStateZero);
     at = to;
   }

@@ -12,12 +12,13 @@
 
 #include "native/base/types.h"
 #include "native/client/block_device.h"
+#include "native/client/status_bits.h"
 
 namespace curve::exports {
 
 class Zeroing {
  public:
-  static constexpr uint64_t kStatusBytes = 4096;  // one bit per sector, so 128 MiB per step
+  static constexpr uint64_t kStatusBytes = 128 << 10;  // one bit per sector, so 4 GiB per step
 
   struct Step {
     client::IoType type;  // kBlockStatus, or kWriteZeroes with no_unmap
@@ -27,7 +28,8 @@ class Zeroing {
   Zeroing() = default;  // has no steps
   Zeroing(uint64_t offset_bytes, uint64_t bytes) : at_(offset_bytes), end_(offset_bytes + bytes) {}
 
-  // `status_bits` has kStatusBytes, and holds the result of the latest kBlockStatus step.
+  // `status_bits` has kStatusBytes, or a bit for each sector that the range touches. It holds the
+  // result of the latest kBlockStatus step.
   std::optional<Step> next(const uint8_t* status_bits) {
     skip(status_bits, false);
     if (at_ >= end_) return std::nullopt;
@@ -46,11 +48,10 @@ class Zeroing {
 
   void skip(const uint8_t* status_bits, bool written) {
     const uint64_t stop = std::min(known_to_, end_);
-    while (at_ < stop) {
-      const uint64_t sector = (at_ - known_from_) / kSectorBytes;
-      if (((status_bits[sector / 8] >> (sector % 8) & 1) != 0) != written) return;
-      at_ = std::min(end_of_sector(at_), stop);
-    }
+    if (at_ >= stop) return;
+    const uint64_t next = client::end_of_run(status_bits, (at_ - known_from_) / kSectorBytes,
+                                             (known_to_ - known_from_) / kSectorBytes, written);
+    at_ = std::clamp(known_from_ + next * kSectorBytes, at_, stop);
   }
 
   uint64_t at_ = 0, end_ = 0;               // what is left of the range

@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "native/base/bytes.h"
+#include "native/copyset/frontend/empty_chunks.h"
 #include "native/copyset/sectors/view.h"
 
 namespace curve::copyset {
@@ -280,6 +281,8 @@ void Frontend::send_reply(Request& request, Code code) {
     reply.flags |= wire::kReplyTraced;
   }
   if (code == Code::kOk && request.asks_for_bits()) reply.empty_chunks = request.empty_chunks;
+  if (code == Code::kOk && request.type == wire::FrameType::kZero)
+    reply.empty_chunks = chunks_empty_after(store_, request);
   if (code != Code::kOk) ++store_.counters.refused;
   if (request.lacks_space && (code == Code::kBusy || code == Code::kDropped)) {
     const bool passes = shortage_.of(*request.copyset) == Shortage::Kind::kPassing;

@@ -4,6 +4,7 @@
 #include <cstring>
 #include <utility>
 
+#include "native/copyset/frontend/empty_chunks.h"
 #include "native/copyset/sectors/view.h"
 
 namespace curve::copyset {
@@ -25,18 +26,6 @@ bool may_compare(const Request& request) {
   if (own && own->owner == other->owner) return true;
   while (own && own != other) own = own->parent;
   return own != nullptr;
-}
-
-// A loading base counts as full, because what it lacks is still to come.
-uint32_t chunks_empty_in_all(const Store& store, const Copyset& copyset,
-                             std::span<const LayerId> layers, uint32_t chunk) {
-  uint32_t empty = kAllChunks;
-  for (const LayerId id : layers) {
-    const Layer* layer = copyset.layers.find(id);
-    if (layer && layer->expects(chunk)) return 0;
-    empty = std::min(empty, empty_chunks(store, copyset, {id, chunk}));
-  }
-  return empty;
 }
 
 // R9. During a live migration, two clients call themselves the sole writer. A leader has all writes
@@ -192,12 +181,12 @@ void Reads::block_status(Request* request) {
         const Layer* layer = copyset.layers.find(id);
         return layer && layer->expects(request->body.chunk);
       });
-  request->empty_chunks =
-      all_may_differ
-          ? 0
-          : chunks_empty_in_all(store_, copyset,
-                                changes ? between : chain_of(copyset, request->body.volume),
-                                request->body.chunk);
+  request->empty_chunks = 0;
+  if (!all_may_differ) {
+    request->empty_chunks = changes
+                                ? chunks_empty_in_all(store_, copyset, between, request->body.chunk)
+                                : chunks_empty_in_chain(store_, copyset, request->chunk());
+  }
   const uint32_t first = request->first_sector(), sectors = request->sector_count();
   request->payload = store_.pool.take((sectors + 7) / 8);
   std::memset(request->payload.data(), 0, request->payload.size());

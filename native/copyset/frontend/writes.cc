@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "native/base/crc32c.h"
+#include "native/copyset/frontend/empty_chunks.h"
 #include "native/copyset/sectors/view.h"
 
 namespace curve::copyset {
@@ -52,6 +53,7 @@ bool Writes::discards_nothing(const Request& request) const {
   const bool head_only = CURVE_MUTANT("r15_discard_looks_at_the_head");
   const Layer* head = copyset.layers.named(request.body.volume);
   if (head && head->expects(request.body.chunk)) return false;
+  if (chunks_empty_in_chain(store_, copyset, request.chunk()) != 0) return true;
   const RangeCommand range = command_for(request, nullptr);
   for (uint32_t block = range.first_block(); block <= range.last_block(); ++block) {
     const uint16_t mask = range.mask_in(block);

@@ -406,6 +406,7 @@ struct Spine : testing::Test {
     map.size_bytes = volume_bytes;
     map.epoch = epoch;
     map.exclusive = exclusive;
+    map.layout = layout;
     map.pool = kPool;
     std::vector<uint16_t> everybody;
     for (int i = 0; i < count; ++i) {
@@ -529,6 +530,7 @@ struct Spine : testing::Test {
   uint64_t wal_bytes = 64u << 20;
   uint64_t volume_bytes = 1ull << 30;
   uint64_t placement_id = 0;  // 0: the volume's id
+  base::Layout layout;
   uint32_t reserve_percent = 2;
   bool fixed_map = false;
   std::filesystem::path directory;

@@ -2,6 +2,7 @@
 
 #include <linux/virtio_blk.h>
 
+#include <algorithm>
 #include <bit>
 
 #include "native/base/mutant.h"
@@ -132,7 +133,7 @@ void Disk::clear_range(Request* request) {
   const uint64_t offset_bytes = range.sector * kVirtioSectorBytes;
   if (is_discard) return submit(request, IoType::kDiscard, offset_bytes, bytes);
   if (may_unmap) return submit(request, IoType::kWriteZeroes, offset_bytes, bytes);
-  request->status_bits.resize(Zeroing::kStatusBytes);
+  request->status_bits.resize(std::min(Zeroing::kStatusBytes, bytes / kSectorBytes / 8 + 2));
   request->io.status_bits = request->status_bits.data();
   request->zeroing = {offset_bytes, bytes};
   proceed(request);
