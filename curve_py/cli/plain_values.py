@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterable
-from enum import EnumType
+from enum import Enum
 from pathlib import Path
 from typing import Any, Literal, get_args, get_origin
 
@@ -52,10 +52,8 @@ def _item(value: Any, kind: Any, declared: Any) -> Any:
             return declared.parser(value)
         except (ValueError, AssertionError):
             return _NOT_PLAIN
-    if isinstance(kind, EnumType):
-        return next(
-            (each for each in kind.__members__.values() if value in (each, each.value)), _NOT_PLAIN
-        )
+    if isinstance(kind, type) and issubclass(kind, Enum):
+        return next((each for each in kind if value in (each, each.value)), _NOT_PLAIN)
     if get_origin(kind) is Literal:
         return value if value in get_args(kind) else _NOT_PLAIN
     if kind is str and type(value) is str:
