@@ -355,6 +355,8 @@ def test_generated_requests_get_documented_answers(api, tmp_path, monkeypatch, e
 
     for result in schemathesis.openapi.from_url(f"{api.root}/openapi.json").get_all_operations():
         operation = result.ok()
+        if operation.label == "DELETE /api/v1/session":
+            continue  # every later request with this token would be refused
         for mode in schemathesis.GenerationMode:
             if mode.is_negative and not (operation.body or operation.query):
                 continue
