@@ -367,7 +367,7 @@ class NativeStore(Protocol):
         ...
 
     def scrub(self, bytes_per_second: int) -> None:
-        """Begins a pass, or goes on; 0: at the rate that it has."""
+        """Begins a pass, or goes on; 0: with the limit of a pass that runs, or with none."""
         ...
 
     def check(

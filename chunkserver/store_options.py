@@ -68,16 +68,15 @@ class StoreOptions(BaseModel):
     scrub_bytes_per_second: BytesPerSecond = Field(
         8 * 1024**2,
         lt=2**32,
-        description="Lowest scrub rate. A large store reads faster, to finish within the interval. "
-        "0: scrub only on request.",
+        description="Periodic scrub rate. A large store reads faster, to finish within the "
+        "interval. 0: scrub only on request.",
     )
     scrub_interval_s: Count = Field(7 * 24 * 3600, description="Time from one scrub to the next.")
     layer_bytes_per_second: BytesPerSecond = Field(
-        64 * 1024**2,
-        ge=1024**2,
+        0,
         lt=2**32,
-        description="Rate at which the store copies data to merge deleted snapshots and to flatten "
-        "clones, over all copysets that it leads.",
+        description="Highest rate at which a store merges deleted snapshots and flattens clones, "
+        "at least 1MiB. Below that, it follows clients' latency. 0: no limit.",
     )
     fair_queues: bool = Field(
         True,
@@ -112,6 +111,8 @@ class StoreOptions(BaseModel):
             raise ValueError(
                 f"beat_ms ({self.beat_ms}) must be less than lease_ms ({self.lease_ms})"
             )
+        if 0 < self.layer_bytes_per_second < 1024**2:
+            raise ValueError("layer_bytes_per_second must be at least 1MiB, or 0 for no limit")
         if self.election_max_ms < self.election_min_ms:
             raise ValueError(
                 f"election_max_ms ({self.election_max_ms}) must be at least election_min_ms "

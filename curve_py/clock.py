@@ -29,3 +29,12 @@ def now_ms() -> int:
 def sleep(seconds: float) -> None:
     """Blocks the calling thread."""
     source.sleep(seconds)
+
+
+def poll_pause(began: float) -> float:
+    """Seconds until the next look at work that began at this monotonic time.
+
+    The pause is a small share of the time so far, so that the end of short work is noticed soon
+    and long work costs one call a second.
+    """
+    return min(max((monotonic() - began) / 25, 0.04), 1.0)

@@ -366,7 +366,7 @@ class AsyncCluster(AsyncConnection):
         self, store_ids: Sequence[str] = (), *, start: bool = False, bytes_per_second: int = 0
     ) -> ScrubReport:
         """Returns the progress of scrub on the given stores, or on all. With `start`, a scrub
-        begins there at `bytes_per_second`; 0 keeps the previous rate.
+        begins there, limited to `bytes_per_second`; 0 adds no limit.
         """
         from curve_py.client.chunkservers import scrub
 

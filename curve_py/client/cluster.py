@@ -363,7 +363,7 @@ class Cluster(Connection):
         bytes_per_second: int = 0,
     ) -> ScrubReport:
         """Returns the progress of scrub on the given stores, or on all. With `start`, a scrub
-        begins there at `bytes_per_second`; 0 keeps the previous rate.
+        begins there, limited to `bytes_per_second`; 0 adds no limit.
         """
         from curve_py.client.chunkservers import scrub
 

@@ -16,7 +16,7 @@ curve_library(copyset
 
 curve_test(copyset_test
   SOURCES backfill/budget_test.cc backfill/fill_test.cc backfill/journal_test.cc backfill/page_refills_test.cc
-          backfill/refill_test.cc
+          backfill/job_pace_test.cc backfill/refill_test.cc
           control/membership_test.cc control/pruning_test.cc control/write_off_test.cc
           fitness/fitness_test.cc flush/background_test.cc frontend/fair_queues_test.cc
           frontend/io_meter_test.cc frontend/near_test.cc frontend/rounds_test.cc frontend/skipping_test.cc layers/layers_test.cc

@@ -103,7 +103,7 @@ class StoreServer {
   void access_annex(bool is_write, uint32_t slot, uint64_t offset_bytes, std::string bytes,
                     std::function<void(int32_t, std::string)> done);
   void checkpoint_now(std::function<void(Code)> done);
-  // Begins a pass now, or goes on with the one that runs; 0: at the rate of the options.
+  // Begins a pass now, or goes on with the one that runs; see Scrubber::request().
   void scrub(uint64_t bytes_per_second);
   // Every replica reads its part of the volume, and they are compared. Led here only.
   void check_volume(const CheckRequest& request, std::function<void(CheckReport)> done);

@@ -78,9 +78,9 @@ struct ServerOptions {
   // Free blocks of a device are discarded (chunkstore/trimmer.h). A file keeps its space, which the
   // store has promised to writes (R8), unless a test sets `trim_files`.
   bool trim = true, trim_files = false;
-  uint64_t scrub_bytes_per_second = 8u << 20;                     // 0: no scrub
+  uint64_t scrub_bytes_per_second = 8u << 20;                     // 0: only on request
   uint64_t scrub_interval_ns = 7ull * 24 * 3600 * 1'000'000'000;  // from one pass to the next
-  uint64_t layer_bytes_per_second = 64u << 20;  // merged and flattened, of all copysets led here
+  uint64_t layer_bytes_per_second = 0;  // at most, by all merges and flattenings; 0: no limit
 };
 
 struct CopysetStatus {

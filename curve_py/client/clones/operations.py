@@ -16,7 +16,6 @@ from curve_py.records.volumes import VolumeInfo, volume_info
 from curve_py.rules.health.space import is_used_up, refuses
 from curve_py.sizes import parse_sector_size, parse_volume_size, refuse_increment
 
-_POLL_SECONDS_MIN, _POLL_SECONDS_MAX = 0.05, 1.0
 _CHECK_SECONDS = 5.0
 _SPACE_WAIT_SECONDS = 30.0  # as long as a write waits for freed blocks (R8)
 _call = partial(feature_call, "snapshots")
@@ -88,7 +87,7 @@ def flatten(
 ) -> Operation[VolumeInfo]:
     """A volume also depends on a source until its load, or that of its ancestor, is done."""
     volume = volume_info((yield from _call("FlattenVolume", pb.FlattenVolumeRequest(name=name))))
-    began, pause = clock.monotonic(), _POLL_SECONDS_MIN
+    began = clock.monotonic()
 
     def check_time(_: object = None) -> None:
         if seconds is not None and clock.monotonic() - began >= seconds:
@@ -106,8 +105,7 @@ def flatten(
         if volume.load_id:
             patience_seconds = transfer_operations.PATIENCE_SECONDS
             yield from transfer_operations.wait(volume.load_id, check_time, patience_seconds)
-        yield Pause(pause)
-        pause = min(2 * pause, _POLL_SECONDS_MAX)
+        yield Pause(clock.poll_pause(began))
         request = meta_pb2.GetVolumeRequest(volume_id=volume.volume_id)
         volume = volume_info((yield Rpc("GetVolume", request)))
     return volume

@@ -47,7 +47,6 @@ _log = logging.getLogger(__name__)
 _BRANCHES_AT_ONCE = 32  # of each pool
 _FLATTENINGS_AT_ONCE = 4  # of each pool
 _DISCARDS_AT_ONCE = 32
-_FLATTEN_PAUSE_SECONDS_MIN, _FLATTEN_PAUSE_SECONDS_MAX = 0.05, 1.0
 
 
 class Clones:
@@ -192,7 +191,7 @@ class Clones:
     async def _flatten(self, volume_id: int) -> bool:
         """A copyset's leader works only for some seconds after each order, so it is repeated."""
         done: set[int] = set()
-        pause = _FLATTEN_PAUSE_SECONDS_MIN
+        began = clock.monotonic()
         while (volume := self._state.volumes.get(volume_id)) and volume.flattening:
             reached = {c.copyset_id for c in reached_copysets(self._state, volume)}
             if reached <= done:
@@ -205,10 +204,9 @@ class Clones:
             with contextlib.suppress(NoSpaceError):  # it goes on when there is space again
                 done |= (await self._orders.send_once(leaders, LayerStep.FLATTEN, items)).applied
             if not reached <= done:
-                await asyncio.sleep(pause)
+                await asyncio.sleep(clock.poll_pause(began))
                 if inherits_lost_sectors(self._state, self._meta.health, volume_id):
                     return False  # it gives way to other flattenings until they are overwritten
-                pause = min(2 * pause, _FLATTEN_PAUSE_SECONDS_MAX)
         return False
 
     async def discard_hidden(self) -> None:

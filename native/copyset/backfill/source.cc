@@ -40,7 +40,7 @@ uint32_t pack(SectorRead& read, uint16_t mask) {
 }  // namespace
 
 BackfillSource::BackfillSource(const Store& store, const Copysets& copysets, SectorReader& reader,
-                               Repair& repair, BackfillBudget& budget)
+                               Repair& repair, BackgroundBudget& budget)
     : store_(store),
       copysets_(copysets),
       reader_(reader),

@@ -24,7 +24,7 @@ namespace curve::copyset {
 class BackfillSource {
  public:
   BackfillSource(const Store& store, const Copysets& copysets, SectorReader& reader, Repair& repair,
-                 BackfillBudget& budget);
+                 BackgroundBudget& budget);
   ~BackfillSource();
   void on_request(const StoreId& peer, wire::Connection* connection, wire::Frame& frame);
   // A flush cycle is about to move these blocks out of the overlay.
@@ -122,7 +122,7 @@ class BackfillSource {
   const Copysets& copysets_;
   SectorReader& reader_;
   Repair& repair_;
-  BackfillBudget& budget_;
+  BackgroundBudget& budget_;
   ChangeJournal journal_;
   std::list<BlockRead> reads_;  // in flight
   PerCopyset<WritePace> paces_;

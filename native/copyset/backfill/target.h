@@ -29,7 +29,7 @@ class BackfillTargets {
     Space& space;
     Flusher& flusher;
     BackfillSource& source;
-    BackfillBudget& budget;
+    BackgroundBudget& budget;
   };
   BackfillTargets(const Store& store, const Copysets& copysets, const Uses& uses);
   ~BackfillTargets();

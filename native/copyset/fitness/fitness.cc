@@ -112,6 +112,8 @@ void Fitness::on_frame(wire::Connection* connection, const wire::Frame& frame) {
       if (const auto asked = peer_read_ns_.find(peer); asked != peer_read_ns_.end())
         asked->second = std::min<uint64_t>(body.value, UINT32_MAX) * 1000;
       return;
+    case FitnessKind::kSlowJobs:
+      return on_slow_jobs_();
   }
 }
 

@@ -11,7 +11,9 @@
 // No promise depends on any of this: it only chooses among the leaders that Raft allows.
 #pragma once
 
+#include <functional>
 #include <map>
+#include <span>
 #include <vector>
 
 #include "native/copyset/fitness/disk_gauge.h"
@@ -23,11 +25,17 @@ namespace curve::copyset {
 
 class Fitness {
  public:
-  explicit Fitness(const Store& store) : store_(store), gauge_(store) {}
+  // `on_slow_jobs` runs when a peer has called ask_to_slow_jobs() for this store.
+  Fitness(const Store& store, std::function<void()> on_slow_jobs)
+      : store_(store), gauge_(store), on_slow_jobs_(std::move(on_slow_jobs)) {}
 
   void poll();  // each turn
   // A client of `volume` reaches this store well, and another member of the copyset badly.
   void on_complaint(const Copyset& copyset, const StoreId& accused, VolumeId volume);
+  // The merges or flattenings of these leaders are a burden to this store (backfill/budget.h).
+  void ask_to_slow_jobs(std::span<const StoreId> leaders) {
+    for (const StoreId& leader : leaders) send(leader, FitnessKind::kSlowJobs, 0);
+  }
   void on_frame(wire::Connection* connection, const wire::Frame& frame);
 
   Unfitness status() const { return is_unfit() ? status_ : Unfitness{}; }
@@ -46,6 +54,7 @@ class Fitness {
 
   const Store store_;
   DiskGauge gauge_;
+  std::function<void()> on_slow_jobs_;
   uint64_t polled_ns_ = 0;
 
   Unfitness status_;

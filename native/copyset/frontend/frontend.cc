@@ -58,7 +58,7 @@ bool names_own_attachment(const Session& session, const Request& probe) {
 
 Frontend::Frontend(const Store& store, const Copysets& copysets, SectorReader& reader,
                    Repair& repair, WaitQueue& queue, const Shortage& shortage, Admission& admission,
-                   const WriteHolds& holds, LayerJobs& jobs, BackfillBudget& budget,
+                   const WriteHolds& holds, LayerJobs& jobs, BackgroundBudget& budget,
                    Fitness& fitness)
     : store_(store),
       copysets_(copysets),

@@ -21,7 +21,7 @@ class Frontend final : private RequestRouter {
  public:
   Frontend(const Store& store, const Copysets& copysets, SectorReader& reader, Repair& repair,
            WaitQueue& queue, const Shortage& shortage, Admission& admission,
-           const WriteHolds& holds, LayerJobs& jobs, BackfillBudget& budget, Fitness& fitness);
+           const WriteHolds& holds, LayerJobs& jobs, BackgroundBudget& budget, Fitness& fitness);
 
   // The events of a client's connection.
   bool opened(wire::Connection* connection);
@@ -70,7 +70,7 @@ class Frontend final : private RequestRouter {
   const Copysets& copysets_;
   WaitQueue& queue_;
   const Shortage& shortage_;
-  BackfillBudget& budget_;
+  BackgroundBudget& budget_;
   Fitness& fitness_;
   Sessions sessions_;
   Grants grants_;

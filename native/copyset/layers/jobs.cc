@@ -10,12 +10,10 @@ namespace curve::copyset {
 namespace {
 
 constexpr size_t kJobsMax = 4;
-constexpr uint32_t kMovesMax = 8;            // of one job
 constexpr uint32_t kJobBlocksPerTurn = 512;  // looked at in memory
 constexpr uint64_t kJobPollNs = 2'000'000, kQueuePollNs = 50'000'000;
 constexpr uint64_t kJobRestNs = 3'000'000'000;
 constexpr uint64_t kFlattenWishNs = 10'000'000'000;
-constexpr uint64_t kJobBurstNs = 10'000'000;
 
 // The volume's lowest layer, if that has a parent, which then belongs to another volume.
 const Layer* inheriting_layer(const Copyset& copyset, VolumeId volume) {
@@ -45,9 +43,12 @@ auto next_in_turn(const Ordered& all, uint64_t last) {
 }  // namespace
 
 LayerJobs::LayerJobs(const Store& store, SectorReader& reader, PieceRepairer& repairer,
-                     WaitQueue& queue, Admission& admission, WriteHolds& holds)
+                     WaitQueue& queue, Admission& admission, WriteHolds& holds,
+                     BackgroundBudget& budget)
     : store_(store),
       holds_(holds),
+      budget_(budget),
+      pace_(budget),
       mover_(
           store, reader, repairer, queue, admission,
           [this](Copyset& copyset, BlockMover::Outcome outcome) { move_ended(copyset, outcome); }) {
@@ -88,6 +89,15 @@ void LayerJobs::client_appended(const Copyset& copyset, const RangeCommand& rang
                      !CURVE_MUTANT("r15_join_of_a_written_head");
 }
 
+void LayerJobs::applied(Copyset& copyset) {
+  table_changed(copyset);
+  Job* job = states_[copyset].job;
+  while (job && !job->unapplied.empty() && job->unapplied.front() <= copyset.applied) {
+    job->unapplied.pop_front();
+    run_at(store_.now_ns());
+  }
+}
+
 void LayerJobs::table_changed(Copyset& copyset) {
   State& state = states_[copyset];
   const bool has_work = !copyset.layers.mergeable().empty() || !state.flatten_until_ns.empty();
@@ -109,6 +119,9 @@ void LayerJobs::move_ended(Copyset& copyset, BlockMover::Outcome outcome) {
   Job& job = *states_[copyset].job;
   --job.moves;
   job.pass.appended |= outcome.appended;
+  // A move counts as in flight until it is applied, because clients' writes queue behind it.
+  if (outcome.appended && copyset.is_led_here() && copyset.applied < copyset.raft().last_index())
+    job.unapplied.push_back(copyset.raft().last_index());
   // A flattening frees nothing. The rest of its pass would only delay the merges that do (R24).
   job.pass.visited |= outcome.found_no_space && job.flattened != 0;
   run_at(store_.now_ns());
@@ -211,7 +224,8 @@ void LayerJobs::advance(Job& job) {
   const uint64_t now = store_.now_ns();
   for (uint32_t left = kJobBlocksPerTurn; !pass.visited; --left) {
     if (left == 0) return run_at(now + 1);
-    if (job.moves >= kMovesMax || paced_until_ns_ > now + kJobBurstNs) return;
+    if (job.moves + job.unapplied.size() >= budget_.job_blocks_max(now)) return;
+    if (now < pace_.resume_ns()) return;
     pass.visited = !next_block(job);
     if (pass.visited) break;
     ++job.moves;  // the move may end within the call
@@ -227,8 +241,7 @@ void LayerJobs::advance(Job& job) {
       job.moves -= !mover_.start(copyset, opposite, pass.chunk, pass.block - 1);
     }
     const uint64_t bytes = uint64_t{std::max(*sectors, 1u)} * kSectorBytes;
-    paced_until_ns_ = std::max(paced_until_ns_, now) +
-                      bytes * 1'000'000'000 / store_.options.layer_bytes_per_second;
+    pace_.spend(bytes, store_.options.layer_bytes_per_second, now);
   }
   if (job.moves == 0) end_pass(job);
 }

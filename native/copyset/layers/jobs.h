@@ -3,7 +3,7 @@
 // A layer without a name and with one child is merged with that child. The job empties the one of
 // the two that has fewer blocks into the other, and then joins them in the table. A flatten job
 // fills a clone's lowest layer with what it inherits, and then detaches it. A job works in passes,
-// and ends with a pass that finds nothing to move.
+// and ends with a pass that finds nothing to move. The BackgroundBudget sets the pace.
 //
 // The base of a finished load first forgets its holes, and then always takes in its child. That
 // frees the map pages of the loader's zeros and of the discards during the load.
@@ -18,6 +18,7 @@
 #include <list>
 #include <map>
 
+#include "native/copyset/backfill/job_pace.h"
 #include "native/copyset/layers/chunk_cursor.h"
 #include "native/copyset/layers/mover.h"
 #include "native/copyset/layers/write_holds.h"
@@ -27,7 +28,7 @@ namespace curve::copyset {
 class LayerJobs {
  public:
   LayerJobs(const Store& store, SectorReader& reader, PieceRepairer& repairer, WaitQueue& queue,
-            Admission& admission, WriteHolds& holds);
+            Admission& admission, WriteHolds& holds, BackgroundBudget& budget);
   ~LayerJobs();
   void stop();
 
@@ -37,7 +38,7 @@ class LayerJobs {
   bool empties(const Copyset& copyset, const Layer& head) const;
 
   void client_appended(const Copyset& copyset, const RangeCommand& range);
-  void table_changed(Copyset& copyset);
+  void applied(Copyset& copyset);       // some entries
   void role_changed(Copyset& copyset);  // also when the replica was removed
 
  private:
@@ -55,7 +56,8 @@ class LayerJobs {
     LayerTask task;
     VolumeId flattened = 0;
     Pass pass;
-    uint32_t moves = 0;  // in flight
+    uint32_t moves = 0;           // that read, or wait for the log
+    std::deque<Index> unapplied;  // the last entry of each move that has ended
     bool has_moved = false, finishing = false, ended = false;
   };
   struct State {
@@ -68,6 +70,7 @@ class LayerJobs {
     uint64_t rests_until_ns = 0;
   };
 
+  void table_changed(Copyset& copyset);
   void run();
   void run_at(uint64_t deadline_ns);
   void start_jobs();
@@ -83,11 +86,12 @@ class LayerJobs {
 
   const Store store_;
   WriteHolds& holds_;
+  BackgroundBudget& budget_;
+  JobPace pace_;
   BlockMover mover_;
   PerCopyset<State> states_;
   std::list<Job> jobs_;
   std::deque<Copyset*> queued_;  // they may have work, and no job
-  uint64_t paced_until_ns_ = 0;
   bool stopped_ = false;
   io::Timer timer_;
 };

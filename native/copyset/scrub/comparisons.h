@@ -48,6 +48,7 @@ class Comparisons {
   void start();
   void stop();
   bool stopped() const { return stopped_; }
+  size_t open_count() const { return comparisons_.size(); }
   bool idle() const { return readers_.empty() && digests_.empty(); }
 
   // On the leader. For a volume `check`, each replica also reads the chunk from its device.

@@ -16,16 +16,21 @@ constexpr uint64_t kBusyShare = 4;     // of its rate is left to it beside foreg
 constexpr uint32_t kBusyRequests = 4;  // open ones of clients: foreground work
 constexpr uint64_t kIdleCheckNs = 60'000'000'000;  // whether a pass is due
 constexpr uint64_t kSecondNs = 1'000'000'000;
-constexpr uint64_t kCatchUpNs = 20'000'000;  // of a delay are made up for
+constexpr uint64_t kSlowBytesPerSecond = 8u << 20;
+constexpr size_t kComparisonsMax = 256;  // open ones, at which a pass waits for the other replicas
+constexpr uint64_t kComparisonsPollNs = 5'000'000;
 constexpr uint64_t kSaveBlocks = 4096;  // a checkpoint remembers the position at least so often
 
 }  // namespace
 
 Scrubber::Scrubber(const Store& store, const Copysets& copysets, Repair& repair, Space& space,
-                   Flusher& flusher, const Merges& merges, std::function<uint64_t()> open_requests)
+                   Flusher& flusher, const Merges& merges, BackgroundBudget& budget,
+                   std::function<uint64_t()> open_requests)
     : store_(store),
       copysets_(copysets),
       flusher_(flusher),
+      budget_(budget),
+      pace_(budget),
       open_requests_(std::move(open_requests)),
       restorer_(store, copysets, repair, space.reservations, merges),
       comparisons_(store, copysets, space.queue, restorer_, status_,
@@ -35,7 +40,6 @@ Scrubber::Scrubber(const Store& store, const Copysets& copysets, Repair& repair,
   bind_completion<&Scrubber::roots_done>(roots_op_, this);
   bind_completion<&Scrubber::log_done>(log_op_, this);
   bind_completion<&Scrubber::page_done>(page_op_, this);
-  bind_completion<&Scrubber::block_done>(read_op_, this);
   status_.bytes_per_second = store.options.scrub_bytes_per_second;
 }
 
@@ -66,15 +70,19 @@ uint64_t Scrubber::needed_bytes_per_second() const {
          std::max<uint64_t>(left_ns / kSecondNs, 1);
 }
 
-// Arms the next read after one of so many bytes. The time that this one took counts as a part of
-// the pause. Foreground work slows a pass down only as far as its deadline allows.
+// Accounts for a read. Foreground work slows a pass down only as far as its deadline allows.
 void Scrubber::pace(uint64_t bytes) {
-  const uint64_t share = open_requests_() > kBusyRequests ? kBusyShare : 1;
-  const uint64_t rate =
-      std::max({status_.bytes_per_second / share, needed_bytes_per_second(), uint64_t{1}});
-  const uint64_t now = store_.now_ns();
-  due_ns_ = std::max(due_ns_, now - std::min(now, kCatchUpNs)) + bytes * kSecondNs / rate;
-  arm(due_ns_ - std::min(due_ns_, now));
+  const uint64_t now = store_.now_ns(), needed = needed_bytes_per_second();
+  const uint64_t own = status_.bytes_per_second;
+  if (pass_ == Pass::kPeriodic) {
+    const uint64_t share = open_requests_() > kBusyRequests ? kBusyShare : 1;
+    pace_.spend_at_fixed_rate(bytes, std::max({own / share, needed, uint64_t{1}}), now);
+  } else if (needed > budget_.job_bytes_per_second()) {
+    budget_.note_hurried_job(bytes);
+    pace_.spend_at_fixed_rate(bytes, needed, now);
+  } else {
+    pace_.spend(bytes, pass_ == Pass::kLimited ? std::max(own, needed) : 0, now);
+  }
 }
 
 void Scrubber::start() {
@@ -83,9 +91,14 @@ void Scrubber::start() {
   arm(status_.running ? 0 : std::min(kIdleCheckNs, store_.options.scrub_interval_ns));
 }
 
-void Scrubber::begin(uint64_t bytes_per_second) {
-  if (bytes_per_second) status_.bytes_per_second = bytes_per_second;
-  if (status_.bytes_per_second == 0) status_.bytes_per_second = 8u << 20;
+void Scrubber::request(uint64_t limit_bytes_per_second) {
+  if (limit_bytes_per_second != 0) return begin(Pass::kLimited, limit_bytes_per_second);
+  if (pass_ != Pass::kLimited) begin(Pass::kUnlimited, store_.options.scrub_bytes_per_second);
+}
+
+void Scrubber::begin(Pass pass, uint64_t bytes_per_second) {
+  pass_ = pass;
+  status_.bytes_per_second = bytes_per_second != 0 ? bytes_per_second : kSlowBytesPerSecond;
   if (!status_.running) {
     status_.running = true;
     status_.started_ns = store_.loop.wall_ns();
@@ -95,12 +108,13 @@ void Scrubber::begin(uint64_t bytes_per_second) {
     block_ = chunkstore::kBlocksPerPage;
     roots_read_ = false;
   }
-  due_ns_ = 0;
-  if (!reading_) arm(0);
+  pace_.forget_limit();
+  arm(0);
 }
 
 ScrubStatus Scrubber::status() const {
   ScrubStatus status = status_;
+  if (pass_ == Pass::kUnlimited) status.bytes_per_second = budget_.job_bytes_per_second();
   if (status.running)
     status.bytes_per_second = std::max(status.bytes_per_second, needed_bytes_per_second());
   return status;
@@ -108,7 +122,7 @@ ScrubStatus Scrubber::status() const {
 
 void Scrubber::encode(base::Writer& writer) const {
   writer.put(kScrubRecordVersion);
-  writer.put(static_cast<uint8_t>(status_.running));
+  writer.put(static_cast<uint8_t>(pass_));
   writer.put(at_.page);
   writer.put(at_.copyset);
   writer.put(at_.chunk.volume);
@@ -123,7 +137,8 @@ void Scrubber::encode(base::Writer& writer) const {
 // Absent in stores of earlier versions.
 void Scrubber::decode(base::Reader& reader) {
   if (reader.left() == 0 || reader.get<uint8_t>() != kScrubRecordVersion) return;
-  status_.running = reader.get<uint8_t>() != 0;
+  pass_ = std::min(static_cast<Pass>(reader.get<uint8_t>()), Pass::kUnlimited);
+  status_.running = pass_ != Pass::kNone;
   at_.page = reader.get<uint8_t>();
   at_.copyset = reader.get<CopysetId>();
   at_.chunk.volume = reader.get<VolumeId>();
@@ -134,38 +149,50 @@ void Scrubber::decode(base::Reader& reader) {
         &status_.damaged_pages, &status_.chunks_compared, &status_.chunks_differ})
     *value = reader.get<uint64_t>();
   block_ = 0;
-  if (!reader.ok()) status_ = {}, at_ = {};
+  if (!reader.ok()) status_ = {}, at_ = {}, pass_ = Pass::kNone;
   if (!status_.running) status_.bytes_per_second = store_.options.scrub_bytes_per_second;
 }
 
 void Scrubber::tick() {
-  if (stopped_ || reading_ || store_.service.failed()) return;
+  if (stopped_ || checking_ || store_.service.failed()) return;
   if (!status_.running) {
     const uint64_t now = store_.loop.wall_ns();
     const uint64_t interval = store_.options.scrub_interval_ns;
     // A start in the future: the clock was wrong then or is now, by years perhaps.
     const bool due = now >= status_.started_ns + interval || now < status_.started_ns;
     if (due && store_.options.scrub_bytes_per_second)
-      return begin(store_.options.scrub_bytes_per_second);
+      return begin(Pass::kPeriodic, store_.options.scrub_bytes_per_second);
     return arm(std::min(kIdleCheckNs, store_.options.scrub_interval_ns));
   }
+  if (const uint64_t now = store_.now_ns(); now < pace_.resume_ns())
+    return arm(pace_.resume_ns() - now);
   if (!roots_read_ && !CURVE_MUTANT("r5_scrub_skips_roots")) {
-    reading_ = roots_read_ = true;
+    checking_ = roots_read_ = true;
     return store_.chunks.check_roots(&roots_op_);
   }
   if (!log_read_ && !CURVE_MUTANT("r5_scrub_skips_the_delta_log")) {
-    reading_ = true;
+    checking_ = true;
     return store_.chunks.check_log(&log_op_);
   }
-  if (read_next_block()) return;
+  if (read_page_blocks()) return;
+  if (comparisons_.open_count() >= kComparisonsMax) return arm(kComparisonsPollNs);
   if (at_.copyset && block_ >= chunkstore::kBlocksPerPage) {
     const auto next = store_.chunks.next_page(at_.copyset, at_);
     if (!next || next->chunk != at_.chunk) chunk_done();
   }
   if (!next_page()) return finish();
-  reading_ = true;
+  checking_ = true;
   page_op_.id = at_;
   store_.chunks.check_page(&page_op_);
+}
+
+// False: the page has no more blocks, and all its reads have ended.
+bool Scrubber::read_page_blocks() {
+  const uint64_t now = store_.now_ns();
+  const size_t reads_max = pass_ == Pass::kPeriodic ? 1 : budget_.job_blocks_max(now);
+  while (reads_.size() < reads_max && now >= pace_.resume_ns() && read_next_block()) {
+  }
+  return !reads_.empty();
 }
 
 // False: that was the last one.
@@ -195,16 +222,24 @@ bool Scrubber::read_next_block() {
     const uint32_t block = at_.page * chunkstore::kBlocksPerPage + block_;
     if (block >= kBlocksPerChunk) continue;
     if (!store_.chunks.is_mapped(at_.copyset, at_.chunk, static_cast<uint16_t>(block))) continue;
-    reading_ = true;
-    if (!buffer_) buffer_ = store_.pool.take(kBlockBytes);
-    read_op_.copyset = at_.copyset;
-    read_op_.chunk = at_.chunk;
-    read_op_.block = static_cast<uint16_t>(block);
-    read_op_.background = true;
-    read_op_.first_sector = 0;
-    read_op_.sectors = kSectorsPerBlock;
-    read_op_.into = buffer_.span().first(kBlockBytes);
-    store_.chunks.read(&read_op_);
+    Read& read = reads_.emplace_back();
+    read.buffer = store_.pool.take(kBlockBytes);
+    read.op.copyset = at_.copyset;
+    read.op.chunk = at_.chunk;
+    read.op.block = static_cast<uint16_t>(block);
+    read.op.background = true;
+    read.op.first_sector = 0;
+    read.op.sectors = kSectorsPerBlock;
+    read.op.into = read.buffer.span().first(kBlockBytes);
+    read.op.owner = this;
+    read.op.done = [](io::Op* op) {
+      auto& scrubber = *static_cast<Scrubber*>(op->owner);
+      scrubber.block_done(*static_cast<chunkstore::ReadOp*>(op));
+      scrubber.reads_.remove_if([op](const Read& each) { return &each.op == op; });
+    };
+    ++block_;
+    pace(kBlockBytes);
+    store_.chunks.read(&read.op);
     return true;
   }
   return false;
@@ -212,7 +247,7 @@ bool Scrubber::read_next_block() {
 
 // R5: a store that is idle has no other root that is whole, and would not start again.
 void Scrubber::roots_done(int32_t result) {
-  reading_ = false;
+  checking_ = false;
   if (stopped_) return;
   if (result == -EILSEQ) {
     ++status_.damaged_pages;
@@ -224,7 +259,7 @@ void Scrubber::roots_done(int32_t result) {
 }
 
 void Scrubber::log_done(int32_t result) {
-  reading_ = false;
+  checking_ = false;
   if (stopped_) return;
   log_read_ = result == -ENOENT;
   if (result == -EILSEQ) {
@@ -232,10 +267,11 @@ void Scrubber::log_done(int32_t result) {
     flusher_.mark_dirty();  // the next checkpoint gives the segment up
   }
   pace(2 * uint64_t{kBlockBytes});
+  arm(0);
 }
 
 void Scrubber::page_done(int32_t result) {
-  reading_ = false;
+  checking_ = false;
   if (stopped_) return;
   if (result == -EILSEQ) {
     status_.damaged_pages += !store_.chunks.is_lost(at_);  // see count_lost_page()
@@ -249,20 +285,23 @@ void Scrubber::page_done(int32_t result) {
                {"offset", page_op_.offset_bytes}});
   }
   pace(chunkstore::kBlocksPerPage);
+  arm(0);
 }
 
-void Scrubber::block_done(int32_t result) {
-  reading_ = false;
+void Scrubber::block_done(const chunkstore::ReadOp& op) {
   if (stopped_) return;
   ++status_.blocks_done;
-  ++block_;
   if (++since_saved_ >= kSaveBlocks) {
     since_saved_ = 0;
     flusher_.mark_dirty();
   }
-  if (result < 0 && restorer_.repair_block(at_.copyset, at_.chunk, read_op_.block))
+  if (op.result < 0 && restorer_.repair_block(op.copyset, op.chunk, op.block)) {
     ++status_.damaged_blocks;
-  pace(kBlockBytes);
+    // At the speed of the disk, a large damaged area would pile up repairs.
+    if (pass_ == Pass::kUnlimited)
+      pace_.spend_at_fixed_rate(kBlockBytes, kSlowBytesPerSecond, store_.now_ns());
+  }
+  arm(0);
 }
 
 // After the leader has read a whole chunk, it compares the replicas.
@@ -274,11 +313,11 @@ void Scrubber::chunk_done() {
 
 void Scrubber::finish() {
   status_.running = false;
+  pass_ = Pass::kNone;
   ++status_.passes;
   status_.finished_ns = store_.loop.wall_ns();
   at_ = {};
   block_ = 0;
-  buffer_ = {};
   flusher_.mark_dirty();
   base::log(base::LogLevel::kInfo, "scrub_finished",
             {{"store", store_.id.text()},

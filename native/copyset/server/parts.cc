@@ -55,18 +55,18 @@ StoreServer::Parts::Parts(io::Loop& loop, base::BufferPool& pool,
                  scrubber.encode(writer);
                  repair.unreadable().encode(writer);
                }}),
-      backfill_source(store, copysets, reader, repair, backfill_budget),
+      backfill_source(store, copysets, reader, repair, budget),
       backfill_targets(store, copysets,
-                       {direct_writes, repair, space, flusher, backfill_source, backfill_budget}),
+                       {direct_writes, repair, space, flusher, backfill_source, budget}),
       page_refills(store, copysets, repair, space, flusher, backfill_targets,
                    [this] { scrubber.count_lost_page(); }),
       admission(store, space.reservations, space.shortage, flusher, backfill_source),
       holds(store, space.queue),
-      layer_jobs(store, reader, repair, space.queue, admission, holds),
-      fitness(store),
+      layer_jobs(store, reader, repair, space.queue, admission, holds, budget),
+      fitness(store, [this] { budget.note_follower_slowed(); }),
       frontend(store, copysets, reader, repair, space.queue, space.shortage, admission, holds,
-               layer_jobs, backfill_budget, fitness),
-      scrubber(store, copysets, repair, space, flusher, frontend.merges(),
+               layer_jobs, budget, fitness),
+      scrubber(store, copysets, repair, space, flusher, frontend.merges(), budget,
                [this] {
                  return frontend.sessions().open_requests() - frontend.load_waits().size() +
                         backfill_source.open_reads() + repair.open_reads() +
@@ -97,7 +97,7 @@ void StoreServer::Parts::start() {
   repair.start();
   scrubber.start();
   if (options.trim && (options.trim_files || chunks->io_path() != io::IoPath::kFile))
-    chunks->start_trimming([this] { return backfill_budget.has_foreground(store.now_ns()); });
+    chunks->start_trimming([this] { return budget.has_foreground(store.now_ns()); });
 }
 
 void StoreServer::Parts::turn() {
@@ -113,8 +113,8 @@ void StoreServer::Parts::turn() {
   watchdog.poll();
   fitness.poll();
   turn_meter.turn_ended(store.loop);
-  backfill_budget.observe(store.now_ns(), frontend.latency().read, frontend.latency().write,
-                          replica.append_latency());
+  fitness.ask_to_slow_jobs(budget.observe(store.now_ns(), frontend.latency().read,
+                                          frontend.latency().write, replica.append_latency()));
   frontend.unpark();
   if (!space.queue.empty()) space.queue.wake();
 }
@@ -223,7 +223,7 @@ void StoreServer::Parts::apply(replica::ReplicaGroup& group,
   space.reservations.batch_applied(copyset);
   space.fences.release(copyset, copyset.applied);
   holds.applied(copyset);
-  layer_jobs.table_changed(copyset);
+  layer_jobs.applied(copyset);
   flusher.mark_dirty();
 }
 
@@ -251,12 +251,13 @@ bool StoreServer::Parts::admit(replica::ReplicaGroup& group, Index index,
   if (!may_acknowledge(copyset, head)) return false;
   const auto range = decode_range(head);
   if (!range) return space.fences.reserve(copyset, index, head);
+  if (range->restores) budget.note_followed_job(group.raft().leader());
   if (range->type != CommandType::kWrite) {
     return flusher.backpressure().overlay_has_space() &&
            space.reservations.reserve_as_follower(copyset, *range, index);
   }
   if (CURVE_MUTANT("r8_admit_without_space")) return true;
-  backfill_budget.note_foreground(store.now_ns());
+  if (!range->restores) budget.note_followed_write(store.now_ns());
   return space.reservations.reserve_as_follower(copyset, *range, index);
 }
 

@@ -46,7 +46,7 @@ struct StoreServer::Parts final : replica::StateMachine {
   RepairResponder repair_responder;
   Space space;
   Flusher flusher;
-  BackfillBudget backfill_budget;
+  BackgroundBudget budget;
   BackfillSource backfill_source;
   BackfillTargets backfill_targets;
   PageRefills page_refills;

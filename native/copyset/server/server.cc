@@ -35,8 +35,6 @@ Outcome check_options(const ServerOptions& options) {
   const raft::HostOptions& raft = options.raft;
   if (options.background_blocks_max == 0)
     return Error{Code::kInvalid, "the store's option background_blocks_max must be at least 1"};
-  if (options.layer_bytes_per_second == 0)
-    return Error{Code::kInvalid, "the store's option layer_bytes_per_second must be at least 1"};
   if (raft.beat_interval_ns == 0 || raft.beat_interval_ns >= raft.lease_ns)
     return Error{Code::kInvalid, "the store's option beat_ms must be 1 to less than lease_ms"};
   if (raft.election_max_ns == 0 || raft.election_min_ns > raft.election_max_ns)
@@ -214,7 +212,7 @@ StoreId StoreServer::leader_of(CopysetId copyset) const {
 }
 
 void StoreServer::set_limits(const SyncLimits& limits) {
-  parts_->backfill_budget.set_limits(limits, parts_->store.now_ns());
+  parts_->budget.set_limits(limits, parts_->store.now_ns());
 }
 
 uint64_t StoreServer::open_headroom(VolumeId volume, uint64_t duration_ns, bool automatic) {
@@ -252,7 +250,7 @@ void StoreServer::checkpoint_now(std::function<void(Code)> done) {
   parts_->flusher.flush_now(std::move(done));
 }
 
-void StoreServer::scrub(uint64_t bytes_per_second) { parts_->scrubber.begin(bytes_per_second); }
+void StoreServer::scrub(uint64_t bytes_per_second) { parts_->scrubber.request(bytes_per_second); }
 
 void StoreServer::check_volume(const CheckRequest& request, std::function<void(CheckReport)> done) {
   parts_->scrubber.volume_checks().check(request, std::move(done));

@@ -228,6 +228,7 @@ def test_the_native_store_takes_what_the_settings_accept(home):
         ({"tables": "[options]\nwal_inflight_appends_max = 65"}, "less than or equal to 64"),
         ({"tables": "[options]\nbackground_blocks_max = 0"}, "greater than or equal to 1"),
         ({"tables": '[options]\nscrub_bytes_per_second = "4GiB"'}, "less than 4294967296"),
+        ({"tables": "[options]\nlayer_bytes_per_second = 64"}, "at least 1MiB, or 0"),
         ({"heartbeat_interval_ms": 10_000}, "less than or equal to 4000"),
         ({"zone": ""}, "'zone' is wrong"),
         ({"data_bytes": 100}, "data_bytes is too small: 100 B"),
