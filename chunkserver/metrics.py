@@ -77,6 +77,7 @@ _COUNTERS = declare(
     waited_for_turn="Writes that had to wait, because their volume had its share of the queues.",
     merges="Writes of part of a sector, which the leader merged with the rest of the sector.",
     wal_appends="Appends to the WAL. One append holds all writes of a turn of the event loop.",
+    poll_seconds="Processor time spent on polling. The rest of the process's time is its load.",
     checkpoints="Checkpoints written.",
     map_written_bytes="Bytes of pages, deltas and roots that checkpoints have written.",
     map_read_bytes="Bytes of pages that reads, checkpoints and scrub have read.",

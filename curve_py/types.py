@@ -41,6 +41,7 @@ EXPORT_HOLDER = "NBD export"  # how the holder of an export's attachment begins
 NVME_EXPORT_HOLDER = "NVMe export"  # likewise
 VHOST_USER_EXPORT_HOLDER = "vhost-user export"  # likewise
 ENV_PREFIX = "CURVE_"  # of settings in the environment
+ENV_POLL_US = "CURVE_POLL_US"  # the native event loop reads it
 EVENTS_PAGE_MAX = 1000
 CONDITION_VOLUMES_MAX = 500  # in one request for health and used space
 ACTIVITY_VOLUMES_MAX = 1000  # in one answer

@@ -187,7 +187,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         cbool full
         uint64_t wal_capacity_bytes, wal_used_bytes, wal_undrained_bytes, overlay_blocks
         uint64_t fence_bytes, fence_bytes_max, annex_bytes, features, layers, layers_to_merge, load_waits
-        uint64_t map_written_bytes, delta_log_bytes, longest_turn_ns
+        uint64_t map_written_bytes, delta_log_bytes, longest_turn_ns, polled_ns
         uint64_t map_read_bytes, checksum_cache_used_bytes, checksum_hits, checksum_misses
         cbool direct_io, wal_torn_tail, wal_damaged
         uint32_t sessions, pages_lost
@@ -511,6 +511,7 @@ cdef class StoreStatus:
                 "layer_moved_bytes": k2.layer_bytes_moved, "layer_jobs": k2.layer_jobs,
                 "handed_over": k2.handed_over, "load_misses": k2.load_misses, "map_written_bytes": status.map_written_bytes,
                 "map_read_bytes": status.map_read_bytes,
+                "poll_seconds": status.polled_ns / 1e9,
                 "checksum_hits": status.checksum_hits, "checksum_misses": status.checksum_misses,
             },
             "gauges": {

@@ -25,7 +25,7 @@ from curve_py.discovery.directory import ClusterDirectory
 from curve_py.discovery.origin import find_origin, is_same_file
 from curve_py.discovery.place import place_variables
 from curve_py.errors import ConfigError, CurveTimeoutError, UnavailableError
-from curve_py.types import ENV_PREFIX
+from curve_py.types import ENV_POLL_US, ENV_PREFIX
 
 AGENT = "agent"  # the node agent
 SHARE_SERVER = "share-server"
@@ -36,7 +36,7 @@ _POLL_SECONDS = 0.02
 _LAST_THREAD_SECONDS = 5.0
 _SENTENCES_MAX = 6
 _PROGRAM = re.compile(r"^curve[ -][a-z-]+: ")  # what services print before a sentence
-_KEPT_VARIABLES = frozenset({"CURVE_TEST_RUN", "CURVE_BUILD", "CURVE_VENV"})
+_KEPT_VARIABLES = frozenset({"CURVE_TEST_RUN", "CURVE_BUILD", "CURVE_VENV", ENV_POLL_US})
 
 
 def console_script(name: str) -> str:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import argparse
 import difflib
 import json
+import os
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Annotated, Any, Literal, TypeVar, get_args, get_origin
@@ -37,7 +38,7 @@ from curve_py.addresses import numeric_address, parse_address, parse_addresses
 from curve_py.arguments import Parser, unique_keys
 from curve_py.errors import ConfigError, CurveError
 from curve_py.sizes import parse_rate, parse_sector_size, parse_size
-from curve_py.types import ENV_PREFIX, uuid_bytes
+from curve_py.types import ENV_POLL_US, ENV_PREFIX, uuid_bytes
 from curve_py.user_files import expand_home, read_toml
 
 
@@ -120,6 +121,13 @@ class ServiceSettings(BaseSettings):
     log_level: Literal["DEBUG", "INFO", "WARNING", "ERROR"] = Field(
         "INFO", description="Lowest level that is logged: DEBUG, INFO, WARNING or ERROR."
     )
+    poll_us: int = Field(
+        400,
+        ge=0,
+        le=2000,
+        description="Microseconds for which a thread that moves data polls before it sleeps, while "
+        "that pays. 0: never. Exports and the library read it from the environment.",
+    )
 
     @field_validator("*", mode="before")
     @classmethod
@@ -197,9 +205,12 @@ def load_settings(
         remedy = f"Did you mean '{close[0]}'?" if close else f"See {program} --help."
         raise ConfigError(f"{path} has the unknown key '{unknown[0]}'.", remedy)
     try:
-        return cls(**flags, from_file=in_file)  # type: ignore[call-arg]
+        settings = cls(**flags, from_file=in_file)  # type: ignore[call-arg]
     except ValidationError as error:
         raise ConfigError(_sentence(error, path), _remedy(error, cls, program)) from None
+    if "poll_us" in settings.model_fields_set:
+        os.environ[ENV_POLL_US] = str(settings.poll_us)
+    return settings
 
 
 def _add_flag(parser: argparse.ArgumentParser, name: str, annotation: Any, about: str) -> None:

@@ -201,7 +201,8 @@ class Loop {
 
   uint64_t now_ns() const;          // CLOCK_BOOTTIME at the start of this turn
   uint64_t precise_now_ns() const;  // now; for measurements
-  uint64_t thread_time_ns() const;  // processor time of the calling thread; 0 in the simulation
+  uint64_t thread_time_ns() const;  // its thread's processor time for work; 0 in the simulation
+  uint64_t polled_ns() const;       // the rest of that thread's processor time
   uint64_t wall_ns() const;         // CLOCK_REALTIME, may jump: for logs and scrub's calendar
   uint64_t random_u64();            // seeded from the system, or from the simulation's seed
 
@@ -252,6 +253,7 @@ struct LoopOptions {
   // Files that are opened as /dev/ngXnY read, write and sync by NVMe commands, or log why they use
   // the block device instead. Such commands need ring entries of twice the size.
   bool nvme_passthrough = false;
+  bool polls = true;  // before it sleeps, while that pays (poll_policy.h)
 };
 Result<std::unique_ptr<Loop>> make_loop(const LoopOptions& options = {});
 

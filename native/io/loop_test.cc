@@ -20,6 +20,29 @@ struct NamedTimer : Timer {
   int name;
 };
 
+// Returns the time that a loop has polled while a timer fired again and again.
+uint64_t polled_with(const char* setting, const LoopOptions& options = {}) {
+  setenv("CURVE_POLL_US", setting, 1);  // NOLINT(concurrency-mt-unsafe)
+  TestLoop loop(options);
+  unsetenv("CURVE_POLL_US");  // NOLINT(concurrency-mt-unsafe)
+  for (int turn = 0; turn < 5000 && loop->polled_ns() == 0; ++turn) loop->turn(20'000);
+  return loop->polled_ns();
+}
+
+TEST(Loop, PollsUnlessThatIsTurnedOff) {
+  EXPECT_GT(polled_with("2000"), 0U);
+  EXPECT_EQ(polled_with("0"), 0U);
+  EXPECT_EQ(polled_with("2000", {.polls = false}), 0U);
+}
+
+TEST(Loop, RefusesAWrongPollingWindow) {
+  for (const char* setting : {"", "-1", "2001", "1ms"}) {
+    setenv("CURVE_POLL_US", setting, 1);  // NOLINT(concurrency-mt-unsafe)
+    EXPECT_FALSE(make_loop()) << setting;
+  }
+  unsetenv("CURVE_POLL_US");  // NOLINT(concurrency-mt-unsafe)
+}
+
 TEST(Loop, TimersFireInOrderOfDeadline) {
   TestLoop loop;
   std::vector<int> order;

@@ -26,6 +26,7 @@
 #include "native/io/address.h"
 #include "native/io/file_activity.h"
 #include "native/io/io.h"
+#include "native/io/poll_policy.h"
 #include "native/io/progress.h"
 #include "native/io/timer_heap.h"
 
@@ -155,6 +156,7 @@ struct LoopBackend {
   std::vector<OpenFile> files_;  // by descriptor
   std::vector<std::span<std::byte>> pinned_;  // by the kernel's index
   uint64_t now_ns_ = 0;
+  uint64_t polled_ns_ = 0;  // processor time
   bool abandoned_ = false;
   bool running_ = false;
 
@@ -165,6 +167,10 @@ struct LoopBackend {
   void enable();
   void submit_files();
   void submit_and_wait(bool may_wait);
+  bool must_wait();
+  bool has_work() const;
+  bool poll(int64_t until_ns);
+  void enter(bool wait);
   void reap();
   void complete(uint64_t user_data, int32_t result, uint32_t flags);
   void run_ready();
@@ -183,6 +189,7 @@ struct LoopBackend {
   uint64_t event_count_ = 0;  // the kernel reads the eventfd into it
   static constexpr uint64_t kNever = UINT64_MAX;
   Timer turn_timer_;
+  PollPolicy polling_;
   uint64_t timeout_at_ns_ = kNever;  // of the request in the kernel
   __kernel_timespec timeout_{};      // read by the kernel when it is submitted
   uint64_t inflight_ = 0;

@@ -1,5 +1,6 @@
 // Turns of the loop: reap, run, mail, timers, hooks, submit and wait. See uring_backend.h for its
 // invariants.
+#include <sched.h>
 #include <sys/eventfd.h>
 #include <sys/random.h>
 #include <sys/syscall.h>
@@ -8,10 +9,13 @@
 #include <algorithm>
 #include <bit>
 #include <cerrno>
+#include <charconv>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
 #include <ctime>
+#include <string_view>
+#include <utility>
 #include <vector>
 
 #include "native/io/locked_memory.h"
@@ -23,12 +27,27 @@ namespace {
 
 constexpr uint64_t kNsPerSecond = 1'000'000'000;
 constexpr uint64_t kKindMask = 7;
-constexpr unsigned kHeldFilesMax = 8;  // a store has two
+constexpr int64_t kPollUs = 400, kPollUsMax = 2000;  // as in curve_py/service/config.py
+constexpr unsigned kHeldFilesMax = 8;                // a store has two
 
 uint64_t clock_ns(clockid_t clock) {
   timespec t{};
   clock_gettime(clock, &t);
   return static_cast<uint64_t>(t.tv_sec) * kNsPerSecond + static_cast<uint64_t>(t.tv_nsec);
+}
+
+int64_t signed_now_ns() { return static_cast<int64_t>(clock_ns(CLOCK_BOOTTIME)); }
+
+// The setting poll_us. The environment reaches every loop, also in fio and in a user's program.
+Result<int64_t> poll_window_ns() {
+  const char* given = std::getenv("CURVE_POLL_US");  // NOLINT(concurrency-mt-unsafe)
+  if (given == nullptr) return kPollUs * 1000;
+  const std::string_view text(given);
+  int64_t us = -1;
+  const auto parsed = std::from_chars(text.begin(), text.end(), us);
+  if (parsed.ptr == text.end() && us >= 0 && us <= kPollUsMax) return us * 1000;
+  return Error{Code::kInvalid, "CURVE_POLL_US is not a number of microseconds; give 0 to " +
+                                   std::to_string(kPollUsMax)};
 }
 
 [[noreturn]] void die(const char* what, int error) {
@@ -77,6 +96,9 @@ thread_local LoopsOfThread loops_of_thread;
 uint64_t boot_time_ns() { return clock_ns(CLOCK_BOOTTIME); }
 
 Outcome LoopBackend::create(const LoopOptions& options) {
+  const Result<int64_t> window_ns = options.polls ? poll_window_ns() : 0;
+  if (!window_ns) return window_ns.error();
+  polling_ = PollPolicy(*window_ns);
   const auto create_ring = [&](uint32_t entries) {
     io_uring_params parameters{};
     parameters.flags = IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_DEFER_TASKRUN |
@@ -274,12 +296,48 @@ void LoopBackend::submit_files() {
 
 void LoopBackend::submit_and_wait(bool may_wait) {
   submit_files();
-  bool wait = may_wait && ready_.empty();
-  if (wait && !timers_.empty()) {
-    const uint64_t earliest_ns = timers_.earliest_ns();
-    wait = earliest_ns > now_ns_ + 1;  // see Loop::arm
-    if (wait && earliest_ns < timeout_at_ns_) arm_timeout(earliest_ns);
+  if (!may_wait || !must_wait()) return enter(false);
+  const int64_t began_ns = signed_now_ns();
+  const int64_t window_ns = polling_.begin_wait(began_ns);
+  if (window_ns == 0 || !poll(began_ns + window_ns)) enter(true);
+  polling_.end_wait(signed_now_ns());
+}
+
+// Also makes sure that the earliest timer ends the wait.
+bool LoopBackend::must_wait() {
+  if (!ready_.empty()) return false;
+  if (timers_.empty()) return true;
+  const uint64_t earliest_ns = timers_.earliest_ns();
+  if (earliest_ns <= now_ns_ + 1) return false;  // see Loop::arm
+  if (earliest_ns < timeout_at_ns_) arm_timeout(earliest_ns);
+  return true;
+}
+
+bool LoopBackend::has_work() const {
+  return io_uring_cq_ready(&ring_) > 0 || mail_.load(std::memory_order_relaxed) ||
+         stop_.load(std::memory_order_relaxed);
+}
+
+// Returns whether there is work. The thread yields between its looks, because the one that it
+// waits for may need this processor.
+bool LoopBackend::poll(int64_t until_ns) {
+  enter(false);
+  if (has_work()) return true;
+  const uint64_t used_ns = clock_ns(CLOCK_THREAD_CPUTIME_ID);
+  int64_t looked_ns = signed_now_ns();
+  bool has_news = false;
+  while (!has_news && looked_ns < until_ns) {
+    sched_yield();
+    const int64_t before_ns = std::exchange(looked_ns, signed_now_ns());
+    has_news = (IO_URING_READ_ONCE(*ring_.sq.kflags) & IORING_SQ_TASKRUN) || has_work();
+    polling_.looked(looked_ns - before_ns, has_news);
   }
+  polled_ns_ += clock_ns(CLOCK_THREAD_CPUTIME_ID) - used_ns;
+  if (has_news) enter(false);
+  return has_news;
+}
+
+void LoopBackend::enter(bool wait) {
   if (wait) {
     sleeping_.store(true, std::memory_order_seq_cst);
     wait = !mail_.load(std::memory_order_seq_cst) && !stop_.load(std::memory_order_seq_cst);
@@ -453,7 +511,8 @@ void LoopBackend::abandon() {
 Loop::~Loop() { delete backend_; }
 uint64_t Loop::now_ns() const { return backend_->now_ns(); }
 uint64_t Loop::precise_now_ns() const { return boot_time_ns(); }
-uint64_t Loop::thread_time_ns() const { return clock_ns(CLOCK_THREAD_CPUTIME_ID); }
+uint64_t Loop::thread_time_ns() const { return clock_ns(CLOCK_THREAD_CPUTIME_ID) - polled_ns(); }
+uint64_t Loop::polled_ns() const { return backend_->polled_ns_; }
 uint64_t Loop::wall_ns() const { return clock_ns(CLOCK_REALTIME); }
 uint64_t Loop::random_u64() { return backend_->random_u64(); }
 

@@ -38,7 +38,7 @@ Result<std::unique_ptr<MetaNode>> MetaNode::open(Options options) {
 
 Outcome MetaNode::State::open() {
   const std::string wal_path = options.directory + "/wal", new_path = wal_path + ".new";
-  auto loop = io::make_loop();
+  auto loop = io::make_loop({.polls = false});
   if (!loop) return loop.error();
   thread = std::make_unique<io::LoopThread>(std::move(*loop));
   const bool empty = !std::filesystem::exists(wal_path);

@@ -116,6 +116,7 @@ uint64_t Loop::now_ns() const {
 }
 uint64_t Loop::precise_now_ns() const { return now_ns(); }
 uint64_t Loop::thread_time_ns() const { return 0; }
+uint64_t Loop::polled_ns() const { return 0; }
 uint64_t Loop::wall_ns() const { return now_ns() + backend_->node->wall_offset_ns; }
 uint64_t Loop::random_u64() { return backend_->random.next(); }
 

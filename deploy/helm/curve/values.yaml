@@ -48,6 +48,8 @@ networkPolicy:
 
 # Check each node before the installation and when it joins, and keep Curve's Pods off those that fail.
 checkNodes: true
+# The setting `poll_us` of chunkservers, agents and gateways. 0 turns polling off.
+pollMicroseconds: 400
 # Make `helm uninstall` refuse while claims are in use, by a ValidatingAdmissionPolicy (Kubernetes 1.30).
 guardUninstall: true
 # Create a ResourceQuota that permits the Pods' priority classes in this namespace. `auto` does so on GKE.

@@ -106,6 +106,7 @@ ServerStatus StoreServer::status(bool with_copysets) const {
   out.checksum_misses = usage.checksum_misses;
   out.delta_log_bytes = usage.log_bytes;
   out.longest_turn_ns = parts.turn_meter.longest_ns();
+  out.polled_ns = parts.store.loop.polled_ns();
   out.features = parts.flusher.features();
   out.load_waits = parts_->frontend.load_waits().size();
   for (const auto& [id, copyset] : parts.copysets) {

@@ -280,3 +280,7 @@ affinity: {{- include "curve.nodeAffinity" (dict "root" .) | nindent 2 }}
 {{- $wanted := kindIs "bool" $snapshots.createClasses | ternary $snapshots.createClasses (or (.root.Capabilities.APIVersions.Has .api) (.root.Capabilities.APIVersions.Has (dir .api))) -}}
 {{- if and $snapshots.enabled $wanted }}true{{ end -}}
 {{- end -}}
+
+{{- define "curve.pollEnv" -}}
+- { name: CURVE_POLL_US, value: {{ dig "pollMicroseconds" 400 .Values.AsMap | int | quote }} }
+{{- end }}

@@ -141,6 +141,7 @@ spec:
             # An empty disk is a new store; what was a store once is never made again. (Here, and not in the
             # ConfigMap: a pod of an earlier version that restarts would not know it.)
             - { name: CURVE_FORMAT_ONCE, value: "true" }
+            {{- include "curve.pollEnv" $ | nindent 12 }}
             - { name: FORMAT_PERMIT, value: /etc/curve/permit/may-format }
             {{- if $sharesDisks }}
             - { name: CURVE_SHARED_DISK, value: node }

@@ -104,6 +104,7 @@ spec:
             {{- include "curve.loginEnv" (dict "root" $ "ofNode" false) | nindent 12 }}
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            {{- include "curve.pollEnv" $ | nindent 12 }}
             - name: CURVE_HOST
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - name: POD_IP

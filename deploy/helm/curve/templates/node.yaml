@@ -78,6 +78,7 @@ spec:
             {{- include "curve.loginEnv" (dict "root" $ "ofNode" true) | nindent 12 }}
             - name: NODE_NAME
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
+            {{- include "curve.pollEnv" $ | nindent 12 }}
             - name: POD_UID
               valueFrom: { fieldRef: { fieldPath: metadata.uid } }
             - name: HOST_IP
