@@ -79,7 +79,9 @@ bool FuseExport::full() const { return free_.empty() || inflight_bytes_ >= kInfl
 
 void FuseExport::receive() {
   later_ = false;
-  for (int n = 0; n < kRequestsPerTurn && !full() && !ended_ && !closing_; ++n) {
+  // The first request is often the only one, and does not wait for a read that finds no second.
+  const int limit = stats_.inflight == 0 ? 1 : kRequestsPerTurn;
+  for (int n = 0; n < limit && !full() && !ended_ && !closing_; ++n) {
     if (!receive_one()) break;
   }
   if (closing_) return close_if_idle();

@@ -168,6 +168,7 @@ struct LoopBackend {
   void submit_files();
   void submit_and_wait(bool may_wait);
   bool must_wait();
+  bool has_deferred_completions() const;
   bool has_work() const;
   bool poll(int64_t until_ns);
   void enter(bool wait);

@@ -313,6 +313,10 @@ bool LoopBackend::must_wait() {
   return true;
 }
 
+bool LoopBackend::has_deferred_completions() const {
+  return IO_URING_READ_ONCE(*ring_.sq.kflags) & IORING_SQ_TASKRUN;
+}
+
 bool LoopBackend::has_work() const {
   return io_uring_cq_ready(&ring_) > 0 || mail_.load(std::memory_order_relaxed) ||
          stop_.load(std::memory_order_relaxed);
@@ -329,11 +333,11 @@ bool LoopBackend::poll(int64_t until_ns) {
   while (!has_news && looked_ns < until_ns) {
     sched_yield();
     const int64_t before_ns = std::exchange(looked_ns, signed_now_ns());
-    has_news = (IO_URING_READ_ONCE(*ring_.sq.kflags) & IORING_SQ_TASKRUN) || has_work();
+    has_news = has_deferred_completions() || has_work();
     polling_.looked(looked_ns - before_ns, has_news);
   }
   polled_ns_ += clock_ns(CLOCK_THREAD_CPUTIME_ID) - used_ns;
-  if (has_news) enter(false);
+  if (has_news && has_deferred_completions()) io_uring_get_events(&ring_);
   return has_news;
 }
 
@@ -346,7 +350,7 @@ void LoopBackend::enter(bool wait) {
       wait ? io_uring_submit_and_wait(&ring_, 1) : io_uring_submit_and_get_events(&ring_);
   // A wait that slept ends with the first completion alone, though a device tells of many at once;
   // a turn for each part of them would be a send, and a wake-up of somebody else, for each.
-  if (IO_URING_READ_ONCE(*ring_.sq.kflags) & IORING_SQ_TASKRUN) io_uring_get_events(&ring_);
+  if (has_deferred_completions()) io_uring_get_events(&ring_);
   sleeping_.store(false, std::memory_order_relaxed);
   // Out of memory for a moment (EAGAIN) or a full completion queue (EBUSY): the next turn tries
   // again.
