@@ -46,8 +46,9 @@ Result<int64_t> poll_window_ns() {
   int64_t us = -1;
   const auto parsed = std::from_chars(text.begin(), text.end(), us);
   if (parsed.ptr == text.end() && us >= 0 && us <= kPollUsMax) return us * 1000;
-  return Error{Code::kInvalid, "CURVE_POLL_US is not a number of microseconds; give 0 to " +
-                                   std::to_string(kPollUsMax)};
+  return Error{Code::kInvalid, "CURVE_POLL_US is '" + std::string(text.substr(0, 40)) +
+                                   "'; give 0 to " + std::to_string(kPollUsMax) +
+                                   " microseconds, or unset it"};
 }
 
 [[noreturn]] void die(const char* what, int error) {

@@ -25,7 +25,7 @@ StoreOption = Annotated[
 def run(
     store: StoreOption = None,
     rate: Annotated[
-        str, typer.Option(metavar="SIZE", help="Highest rate of each store, such as 16M.")
+        str, typer.Option(metavar="RATE", help="Limit for each store, such as 16MiB/s. 0: none.")
     ] = "",
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

@@ -59,7 +59,7 @@ def test_console_scripts_load(script: str) -> None:
 def test_who_imports_the_checkout_is_told_what_to_do() -> None:
     def imported(*options: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
-            [sys.executable, "-B", *options, "-c", "import curve_py.client"],
+            [sys.executable, "-B", *options, "-c", "import curve_py._native"],
             cwd=ROOT,
             env={name: value for name, value in os.environ.items() if name != "PYTHONSAFEPATH"},
             capture_output=True,

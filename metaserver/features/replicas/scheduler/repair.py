@@ -23,7 +23,7 @@ def name_unreachable(draft: Draft) -> None:
         if store.view.deaf:
             why = "is heard and takes no orders: check that metaservers reach its admin address"
             draft.note_once(f"{store.name} {why}")
-        if any(
+        if store.view.state not in silent and any(
             store.store_id in draft.health.copyset(copyset_id).apart
             for copyset_id in islice(draft.board.held[store.store_id], _APART_LOOKS)
         ):
