@@ -244,7 +244,7 @@ struct ServerStatus {
   uint64_t checksum_cache_used_bytes = 0, checksum_hits = 0, checksum_misses = 0;
   uint64_t longest_turn_ns = 0;  // of the loop since the start, in processor time
   uint64_t polled_ns = 0;
-  uint64_t load_waits = 0;       // requests
+  uint64_t load_waits = 0;  // requests
   bool direct_io = true;
   io::IoPath io_path = io::IoPath::kFile;  // of the data
   bool wal_torn_tail = false, wal_damaged = false;

@@ -42,6 +42,16 @@ async def test_it_can_be_drained(setup: Setup) -> None:
     await setup.run_until(lambda: not setup.held(apart) and setup.is_whole())
 
 
+async def test_a_dead_one_is_not_called_heard(setup: Setup) -> None:
+    def is_named() -> bool:
+        return any("is heard" in note for note in setup.journal.progress().notes)
+
+    await setup.run_until(is_named)
+    setup.world.dead.add(setup.world.stores[1])
+    await setup.run_until(lambda: not is_named())
+    assert setup.held(setup.world.stores[1])
+
+
 async def test_moves_that_wait_for_it_keep_no_other_waiting(setup: Setup) -> None:
     """No leader lets a voter go that keeps up while another does not."""
     apart, failed, target = (setup.world.stores[number] for number in (1, 5, 7))
