@@ -9,7 +9,8 @@
 //   another program's time slice, and under a CPU quota for the next period.
 //
 // The last rule is an account. A poll that finds work earns a wake-up's time, and a late look
-// costs its delay. Only time repays a debt, so trying again costs at most 1/kRefillDivisor of it.
+// costs its delay. So does a stall during work, because a quota mostly runs out there. Only time
+// repays a debt, so trying again costs at most 1/kRefillDivisor of it.
 // Pure; one thread.
 #pragma once
 
@@ -25,7 +26,9 @@ class PollPolicy {
   // Returns for how long the loop polls in this wait; 0 if it sleeps at once.
   int64_t begin_wait(int64_t now_ns) {
     earn((now_ns - began_ns_) / kRefillDivisor);
-    work_ns_ += (std::min(now_ns - ended_ns_, 4 * kWorkNsMax) - work_ns_) / kWorkWeight;
+    const int64_t worked_ns = ended_ns_ == 0 ? 0 : now_ns - ended_ns_;
+    if (worked_ns > kStallNs) earn(-worked_ns);
+    work_ns_ += (std::min(worked_ns, 4 * kWorkNsMax) - work_ns_) / kWorkWeight;
     began_ns_ = now_ns;
     const bool pays = score_ >= kScoreMax / 2 && work_ns_ <= kWorkNsMax && credit_ns_ > 0;
     return pays ? window_ns_ : 0;
@@ -47,7 +50,8 @@ class PollPolicy {
  private:
   static constexpr int kScoreMax = 64, kLongWaitPenalty = 8;
   static constexpr int64_t kWorkNsMax = 30'000, kWorkWeight = 16;
-  static constexpr int64_t kLateNs = 200'000, kWakeUpNs = 10'000, kRefillDivisor = 200;
+  static constexpr int64_t kLateNs = 200'000, kWakeUpNs = 5'000, kRefillDivisor = 200;
+  static constexpr int64_t kStallNs = 10'000'000;
   // The credit bridges single delays, and the debt limits a pause to 10 s.
   static constexpr int64_t kCreditNsMax = 10'000'000, kDebtNsMax = 50'000'000;
 

@@ -59,6 +59,14 @@ TEST(PollPolicy, DoesNotPollBetweenLargeBatches) {
   EXPECT_GT(loop.polls_in(1000, 20 * kUs), 950);
 }
 
+TEST(PollPolicy, StaysOffWhileAQuotaStallsItsWork) {
+  Waiter loop;
+  loop.polls_in(100, 80 * kUs);
+  for (int period = 0; period < 300; ++period) {
+    ASSERT_EQ(loop.polls_in(1, 80 * kUs, 50 * kMs) + loop.polls_in(600, 80 * kUs), 0);
+  }
+}
+
 TEST(PollPolicy, GoesOnDespiteRareDelays) {
   Waiter loop;
   loop.polls_in(100, 80 * kUs);
