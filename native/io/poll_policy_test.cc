@@ -89,7 +89,7 @@ TEST(PollPolicy, LosesLittleToDelaysAndResumesAfterThem) {
       lost += is_late ? delay : 0;
     }
     EXPECT_LT(lost, (loop.now - began) / 100);
-    loop.now += 11 * kSecond;
+    loop.wait(11 * kSecond);
     EXPECT_GT(loop.polls_in(1000, 80 * kUs), 950);
   }
 }

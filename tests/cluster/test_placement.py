@@ -43,10 +43,9 @@ def test_one_server_is_shown_until_added_servers_have_cured_it(running):
         "Add a chunkserver on 2 more servers, then wait while the replicas move apart "
         "by themselves."
     )
-    text = " ".join(running.run("status", json=False).stdout.split())
-    assert (
-        f"0 at risk, 4 with replicas that share a server pool default: 3 replicas {warning}" in text
-    )
+    shown = f"0 at risk, 4 with replicas that share a server pool default: 3 replicas {warning}"
+    # Just after the start, a replica may still be catching up.
+    eventually(lambda: shown in " ".join(running.run("status", json=False).stdout.split()))
     assert f"default: {warning}" in running.run("pool", "list", json=False).stdout
     assert warning in running.run("pool", "create", "second", "--copysets", "4", json=False).stdout
     status = running.curve("status")
