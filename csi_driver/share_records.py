@@ -10,13 +10,12 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable
-from typing import Any
 
-from csi_driver.failures import failed_precondition, not_found, unavailable
+from csi_driver.failures import not_found, unavailable
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.request.handle import ShareHandle
 from csi_driver.request.volume_request import content_source_of, context_of
-from curve_py.errors import InvalidError, NotFoundError, UnsupportedError
+from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import share_pb2 as pb
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS, AsyncMetaClient
 
@@ -25,27 +24,13 @@ _UNASSIGNED_SECONDS = 3.0  # a running share server gets a share sooner than thi
 _POLL_SECONDS = 0.1
 
 
-async def call(
-    client: AsyncMetaClient, method: str, request: Any, seconds: float = DEFAULT_TIMEOUT_SECONDS
-) -> Any:
-    """A call about shares, which older metaservers lack. Raises CsiError, CurveError."""
-    try:
-        return await client.call(method, request, seconds)
-    except UnsupportedError as error:
-        if error.remedy:
-            raise
-        raise failed_precondition(
-            f"The metaservers are too old for shares. Upgrade all of them. {error.message}"
-        ) from None
-
-
 async def find_share(
     client: AsyncMetaClient, handle: ShareHandle, seconds: float = DEFAULT_TIMEOUT_SECONDS
 ) -> pb.Share | None:
     """None if the share or the directory is gone. For a directory, the record has only that one."""
     request = pb.GetShareRequest(volume_id=handle.volume_id, directory_id=handle.directory_id)
     try:
-        share: pb.Share = await call(client, "GetShare", request, seconds)
+        share: pb.Share = await client.call("GetShare", request, seconds)
     except (NotFoundError, InvalidError):
         return None
     if handle.directory_id and all(directory.deleting for directory in share.directories):

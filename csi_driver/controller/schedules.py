@@ -8,7 +8,7 @@ Thread: the asyncio loop.
 from __future__ import annotations
 
 from csi_driver.controller.backups import transfers
-from csi_driver.controller.snapshots.records import call, delete_snapshot, list_snapshots
+from csi_driver.controller.snapshots.records import delete_snapshot, list_snapshots
 from csi_driver.request.handle import parse_handle, parse_share_handle
 from csi_driver.request.schedule_parameters import DELETED_WITH_VOLUME, Schedules
 from curve_py.errors import UnsupportedError
@@ -21,7 +21,7 @@ async def set_schedules(client: AsyncMetaClient, volume_id: int, schedules: Sche
     """Can be repeated. Raises CurveError."""
     if schedules.entries:
         request = pb.UpdateSchedulesRequest(volume_id=volume_id, set=schedules.messages())
-        await call(client, "UpdateSchedules", request)
+        await client.call("UpdateSchedules", request)
 
 
 async def delete_scheduled_snapshots(client: AsyncMetaClient, volume_id: str) -> None:

@@ -49,8 +49,6 @@ from csi_driver.request.parameters import (
 from csi_driver.request.publish_context import CONTEXT_FILE_SYSTEM, CONTEXT_MODE, CONTEXT_READ_ONLY
 from csi_driver.request.volume_request import VolumeRequest, context_of, parse_request, volume_name
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.client.core.calls import run_async
-from curve_py.client.core.requests import check_sectors_known
 from curve_py.errors import ExistsError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.volumes import MODE_TO_PROTO
@@ -166,7 +164,6 @@ class Controller(SnapshotController):
             labels=wanted.labels(),
             schedules=wanted.parameters.schedules.messages(),
         )
-        await run_async(self._client, check_sectors_known(request.sector_bytes))
         try:
             volume: pb.Volume = await self._client.call("CreateVolume", request)
         except ExistsError:  # another controller was quicker

@@ -28,7 +28,6 @@ from csi_driver.request.volume_request import (
     volume_name,
 )
 from csi_driver.share_records import (
-    call,
     describe_share,
     find_share,
     is_served,
@@ -70,7 +69,7 @@ class ShareController:
     async def _share_named(self, name: str, directory_name: str = "") -> pb.Share | None:
         request = pb.GetShareRequest(name=name, directory_name=directory_name)
         try:
-            share: pb.Share = await call(self._client, "GetShare", request)
+            share: pb.Share = await self._client.call("GetShare", request)
         except NotFoundError:
             return None
         return share
@@ -89,7 +88,7 @@ class ShareController:
             for_directories=parameters.directory is not None,
         )
         try:
-            share: pb.Share = await call(self._client, "CreateShare", request)
+            share: pb.Share = await self._client.call("CreateShare", request)
         except ExistsError:
             return await self._share_named(name)
         except NotFoundError as error:  # no such pool
@@ -113,7 +112,7 @@ class ShareController:
                 labels=wanted.labels(),
             )
             with contextlib.suppress(ExistsError):  # another controller was quicker
-                directory = await call(self._client, "CreateShareDirectory", request)
+                directory = await self._client.call("CreateShareDirectory", request)
         if directory is None or directory.deleting:
             raise aborted(f"Volume {wanted.name} is just being created or deleted; try again.")
         wanted.check_served_by(directory)
@@ -168,7 +167,7 @@ class ShareController:
             request = pb.DeleteShareDirectoryRequest(
                 volume_id=handle.volume_id, directory_id=handle.directory_id
             )
-            await call(self._client, "DeleteShareDirectory", request)
+            await self._client.call("DeleteShareDirectory", request)
             return
         # A clone lists the directories of its source, but no claim owns these copies.
         has_copies = LABEL_SOURCE in share.labels and share.directory_count > 0
@@ -194,7 +193,7 @@ class ShareController:
             read_only=request.readonly or access.reads_only,
             single_node=access.single_node,
         )
-        await call(self._client, "PublishShare", publication)
+        await self._client.call("PublishShare", publication)
 
     async def unpublish(self, handle: ShareHandle, node_id: str) -> None:
         """Returns once the server has applied it. An empty `node_id` means all nodes."""
@@ -202,7 +201,7 @@ class ShareController:
             request = pb.UnpublishShareRequest(
                 volume_id=handle.volume_id, directory_id=handle.directory_id, node_id=node_id
             )
-            await call(self._client, "UnpublishShare", request, FENCE_SECONDS)
+            await self._client.call("UnpublishShare", request, FENCE_SECONDS)
 
     # --- Questions, growth ----------------------------------------------------------------------
 
@@ -246,7 +245,7 @@ class ShareController:
             request = pb.ResizeShareDirectoryRequest(
                 volume_id=handle.volume_id, directory_id=handle.directory_id, size_bytes=size_bytes
             )
-            await call(self._client, "ResizeShareDirectory", request)
+            await self._client.call("ResizeShareDirectory", request)
         share = await wait_for_share(self._client, handle, _is_ready, "resized the directory")
         return share.directories[0].size_bytes
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import time
 
-from curve_py.errors import CurveError, ExistsError, InvalidError, UnavailableError
+from curve_py.errors import CurveError, ExistsError, InvalidError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.pool_settings import ACCEPT_RISK, are_in_force
 from curve_py.service.meta_client import MetaClient
@@ -38,10 +38,8 @@ def create_first_pool(
             stragglers_deadline = stragglers_deadline or time.monotonic() + _STRAGGLER_SECONDS
             if up >= chunkserver_count or time.monotonic() > min(stragglers_deadline, deadline):
                 request.ClearField("header")  # A refused request id would be refused again.
-                pool = client.call("CreatePool", request)
+                client.call("CreatePool", request)
                 _log.info("created the pool", extra={"pool": request.name})
-                _apply_settings(client, pool, request.settings)  # An older leader ignores them.
-                _apply_locality(client, pool, request.locality)
                 return
         except ExistsError:
             return
@@ -62,10 +60,8 @@ def _apply_settings(client: MetaClient, pool: pb.Pool, settings: pb.PoolSettings
 
 
 def _apply_locality(client: MetaClient, pool: pb.Pool, locality: str) -> None:
-    if locality not in ("", pool.locality or "off"):
-        update = pb.UpdatePoolRequest(name=pool.name, locality=locality)
-        if not pool.locality or not client.call("UpdatePool", update).locality:
-            raise UnavailableError("The leading metaserver is too old for locality.")
+    if locality not in ("", pool.locality):
+        client.call("UpdatePool", pb.UpdatePoolRequest(name=pool.name, locality=locality))
         _log.info("changed the pool's locality", extra={"pool": pool.name})
 
 
@@ -83,8 +79,7 @@ def _apply_counts(client: MetaClient, pool: pb.Pool, wanted: pb.CreatePoolReques
             failure_domain=wanted.failure_domain,
             accept_risk=wanted.accept_risk,
         )
-        if client.call("UpdatePool", update).replica_count != wanted.replica_count:
-            raise UnavailableError("The leading metaserver is too old to change a replica count.")
+        client.call("UpdatePool", update)
         _log.info("changed the pool's replica count", extra={"pool": pool.name})
     if wanted.copyset_count > pool.copyset_count:
         client.call(

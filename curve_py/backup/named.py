@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from curve_py.backup.location import is_name
-from curve_py.errors import NotFoundError, UnsupportedError
+from curve_py.errors import NotFoundError
 from curve_py.proto import repository_pb2 as pb
 
 Call = Callable[[str, Any], Any]  # like MetaClient.call
@@ -56,7 +56,7 @@ class BoundName(str):
 
 def stored_key(url: str, call: Call) -> str:
     """The public key that the cluster stores for a repository, if a name for it has one."""
-    with contextlib.suppress(NotFoundError, UnsupportedError):
+    with contextlib.suppress(NotFoundError):
         return str(call("GetRepository", pb.RepositoryRequest(name=url, url=url)).recipient)
     return ""
 
@@ -66,12 +66,6 @@ def bind(url: str, call: Call | None, *, with_users: bool = False) -> str:
     if call is None or isinstance(url, BoundName) or not is_name(url.strip()):
         return url
     name = BoundName(url.strip())
-    try:
-        name.record = call("GetRepository", pb.RepositoryRequest(name=name, with_users=with_users))
-    except UnsupportedError:
-        raise UnsupportedError(
-            "The metaservers run a version that has no named repositories.",
-            "Upgrade all metaservers, or use the repository's URL.",
-        ) from None
+    name.record = call("GetRepository", pb.RepositoryRequest(name=name, with_users=with_users))
     name.call = call
     return name

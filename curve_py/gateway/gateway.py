@@ -15,7 +15,7 @@ import time
 
 from curve_py.backoff import jittered
 from curve_py.client.core.native import VolumeNode
-from curve_py.errors import CurveError, ExistsError, InvalidError, UnsupportedError
+from curve_py.errors import CurveError, ExistsError, InvalidError
 from curve_py.gateway.served_export import ServedExport
 from curve_py.gateway.settings import GatewaySettings
 from curve_py.proto import gateway_pb2 as pb
@@ -106,9 +106,7 @@ class Gateway:
         if time.monotonic() < self._quiet_until.get(error.kind, 0):
             return
         self._quiet_until[error.kind] = time.monotonic() + _COMPLAIN_SECONDS
-        is_old = isinstance(error, UnsupportedError)
-        remedy = "Upgrade all metaservers." if is_old else error.remedy
-        _log.warning("a heartbeat failed", extra={"error": error.message, "remedy": remedy})
+        _log.warning("a heartbeat failed", extra={"error": error.message, "remedy": error.remedy})
 
     def _apply(self, answer: pb.GatewayHeartbeatResponse) -> None:
         for volume_id in answer.ended_volume_ids:

@@ -15,9 +15,8 @@ import os
 import socket
 from collections.abc import Collection, Iterable, Sequence
 
-from curve_py.client.core import calls
 from curve_py.discovery.host_layout import METASERVER_PORTS, SERVICE_PORTS, chunkserver_ports
-from curve_py.errors import UnavailableError, UnsupportedError
+from curve_py.errors import UnavailableError
 from curve_py.host.host import Host
 from curve_py.host.record import DiskRecord
 from curve_py.linux.firewall import find_firewall, port_spans
@@ -124,7 +123,7 @@ def check_reaches(
 
 
 def _ask_to_connect(host: Host, ports: Sequence[int]) -> dict[str, str] | None:
-    """Listens in place of the servers. None: the leader is too old, or may be on this host."""
+    """Listens in place of the servers. None: the leader may be on this host."""
     own = host.record.address
     if any(split_address(each)[0] == own for each in host.cluster.metaservers):
         return None
@@ -134,8 +133,5 @@ def _ask_to_connect(host: Host, ports: Sequence[int]) -> dict[str, str] | None:
         for port in ports:
             with contextlib.suppress(OSError):  # the server of an interrupted command has it
                 stack.enter_context(socket.create_server((own, port), family=family))
-        try:
-            call = calls.feature_call("check of connections", "TryConnections", request)
-            return dict(sorted(calls.run(host.cluster.client, call).failures.items()))
-        except UnsupportedError:
-            return None
+        answer = host.cluster.client.call("TryConnections", request)
+    return dict(sorted(answer.failures.items()))

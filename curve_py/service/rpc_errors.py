@@ -139,7 +139,10 @@ def from_rpc_error(error: grpc.RpcError, address: str) -> CurveError:
         case grpc.StatusCode.RESOURCE_EXHAUSTED:
             return BusyError(f"{address} is busy: {text}.")
         case grpc.StatusCode.UNIMPLEMENTED:
-            return UnsupportedError(f"{address} does not know this request: {text}.")
+            return UnsupportedError(
+                f"{address} does not know this request: {text}.",
+                "Upgrade that server. `curve status` shows the versions.",
+            )
         case _:
             return InternalError(f"{address} failed: {text}.")
 

@@ -15,7 +15,7 @@ from csi_driver.controller.backups import remote
 from csi_driver.controller.backups.snapshots import is_backup_of
 from csi_driver.controller.snapshots import sources
 from csi_driver.controller.snapshots.clones import size_of_copy
-from csi_driver.controller.snapshots.records import call, find_snapshot, snapshot_named
+from csi_driver.controller.snapshots.records import find_snapshot, snapshot_named
 from csi_driver.failures import failed_precondition, invalid
 from csi_driver.request.backup_parameters import SECRET_PRIVATE_KEY, SourceImage, credentials_of
 from csi_driver.request.handle import BackupHandle
@@ -23,8 +23,6 @@ from csi_driver.request.volume_request import VolumeRequest
 from curve_py.backup.keys import Key, parse_key, read_key
 from curve_py.backup.named import BoundName
 from curve_py.backup.requests import restore_request
-from curve_py.client.core.calls import run_async
-from curve_py.client.core.requests import check_sectors_known
 from curve_py.errors import ExistsError, NotFoundError, UnauthenticatedError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import snapshot_pb2, transfer_pb2
@@ -93,14 +91,13 @@ async def create(
     volume.stripe_count = parameters.stripe_count or volume.stripe_count
     # A backup has its own, and an image takes that of the class if there is one.
     volume.sector_bytes = volume.sector_bytes or parameters.sector_bytes
-    await run_async(client, check_sectors_known(volume.sector_bytes))
     labels = restored_labels(dict(volume.labels), wanted.labels())
     volume.labels.clear()
     volume.labels.update(labels)
     volume.schedules.extend(parameters.schedules.messages())
     try:
         with contextlib.suppress(ExistsError):
-            await call(client, "LoadVolume", load, feature="backups and images")
+            await client.call("LoadVolume", load)
     except NotFoundError as error:  # no such pool
         raise invalid(error.message) from None
 

@@ -14,7 +14,6 @@ from csi_driver.controller.backups import remote, transfers
 from csi_driver.controller.snapshots import sources
 from csi_driver.controller.snapshots.listing import describe_snapshots
 from csi_driver.controller.snapshots.records import (
-    call,
     delete_snapshot,
     find_snapshot,
     need_snapshot,
@@ -73,7 +72,7 @@ async def _back_up(
             return True
     if transfer is None or transfer.error:
         request = pb.CreateBackupRequest(snapshot_id=snapshot.id, target=backup.target())
-        await call(client, "CreateBackup", request, feature="backups")
+        await client.call("CreateBackup", request)
     if transfer is not None and transfer.error:
         raise failed_precondition(
             f"The backup of '{snapshot.name}' is not complete, and is tried again. "

@@ -15,7 +15,6 @@ from csi_driver.request.backup_parameters import SECRET_PRIVATE_KEY, credentials
 from csi_driver.request.handle import parse_handle, parse_share_handle
 from csi_driver.request.volume_request import VolumeRequest, volume_name
 from curve_py.backup.keys import parse_key
-from curve_py.client.core.calls import feature_call, run_async
 from curve_py.errors import NotFoundError
 from curve_py.mirror.requests import enable_request, key_for
 from curve_py.proto import meta_pb2
@@ -39,8 +38,7 @@ async def prepare(
     key = parse_key(secrets[SECRET_PRIVATE_KEY], SECRET_PRIVATE_KEY) if has_key else None
     credentials, known = credentials_of(secrets), pb.Mirror()
     with contextlib.suppress(NotFoundError):
-        asking = feature_call("mirrors", "GetMirror", pb.MirrorRequest(name=name))
-        known = await run_async(client, asking)
+        known = await client.call("GetMirror", pb.MirrorRequest(name=name))
     url = await remote.located(client, kind.url)
     key = key_for(url, key, known)
     if kind.encrypted and not key:

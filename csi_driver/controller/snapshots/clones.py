@@ -11,7 +11,7 @@ from __future__ import annotations
 import contextlib
 
 from csi_driver.controller.snapshots import sources
-from csi_driver.controller.snapshots.records import call, need_snapshot, need_source_volume
+from csi_driver.controller.snapshots.records import need_snapshot, need_source_volume
 from csi_driver.failures import aborted, invalid
 from csi_driver.pools import DEFAULT_POOL, Pools
 from csi_driver.proto import csi_pb2 as csi
@@ -20,7 +20,7 @@ from csi_driver.request.handle import parse_handle
 from csi_driver.request.volume_request import VolumeRequest
 from curve_py.errors import ExistsError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.proto import snapshot_pb2, transfer_pb2
+from curve_py.proto import snapshot_pb2
 from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.types import SECTOR_BYTES
 
@@ -56,9 +56,6 @@ async def create_clone(
     pool = wanted.parameters.pool or DEFAULT_POOL
     if pool != source.pool_name:
         await Pools(client).find(pool)
-        # Older metaservers would ignore the pool. They do not know this call.
-        question = transfer_pb2.ListTransfersRequest(volume_id=source.id)
-        await call(client, "ListTransfers", question, feature="copies into another pool")
     request = snapshot_pb2.CloneVolumeRequest(
         source_id=source.id,
         name=name,
@@ -68,7 +65,7 @@ async def create_clone(
         schedules=wanted.parameters.schedules.messages(),
     )
     with contextlib.suppress(ExistsError):
-        await call(client, "CloneVolume", request)
+        await client.call("CloneVolume", request)
 
 
 def size_of_copy(wanted: VolumeRequest, source: pb.Volume) -> int:

@@ -12,7 +12,6 @@ from collections.abc import Sequence
 
 from csi_driver.controller.listing import ENTRIES_MAX, describe_volume
 from csi_driver.controller.snapshots.records import (
-    call,
     describe_snapshot,
     find_snapshot,
     find_volume,
@@ -48,7 +47,7 @@ async def list_page(
             after_id=int(token),
             limit=min(request.max_entries, ENTRIES_MAX),
         )
-        page = await call(client, "ListSnapshots", question)
+        page = await client.call("ListSnapshots", question)
     if volume is None:
         found = await describe_snapshots(client, page.snapshots)
     else:

@@ -8,7 +8,6 @@ Every coroutine raises CsiError and CurveError. Thread: the asyncio loop.
 from __future__ import annotations
 
 import contextlib
-from typing import Any
 
 from csi_driver.failures import invalid, not_found
 from csi_driver.proto import csi_pb2 as csi
@@ -23,27 +22,15 @@ from csi_driver.request.handle import (
     parse_snapshot_handle,
 )
 from csi_driver.request.volume_request import LABEL_NAME
-from curve_py.client.core.calls import feature_call, run_async
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
-from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS, AsyncMetaClient
+from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.types import CSI_BACKUP_LABEL
 
 GROUP_PREFIX = "curve-group-"  # the CSI id of a group is this and the group's name
 LABEL_BACKUP = CSI_BACKUP_LABEL
 _OWN_HOLDER_END = " curve-csi"
-
-
-async def call(
-    client: AsyncMetaClient,
-    method: str,
-    request: Any,
-    seconds: float = DEFAULT_TIMEOUT_SECONDS,
-    feature: str = "snapshots",
-) -> Any:
-    """A call about a feature that older metaservers lack."""
-    return await run_async(client, feature_call(feature, method, request, seconds))
 
 
 async def find_volume(
@@ -96,7 +83,7 @@ async def _get_snapshot(
     client: AsyncMetaClient, request: pb.GetSnapshotRequest
 ) -> pb.Snapshot | None:
     try:
-        snapshot: pb.Snapshot = await call(client, "GetSnapshot", request)
+        snapshot: pb.Snapshot = await client.call("GetSnapshot", request)
     except (NotFoundError, InvalidError):
         return None
     return snapshot
@@ -123,7 +110,7 @@ async def list_snapshots(
             group=group,
             after_id=found[-1].id if found else 0,
         )
-        page = await call(client, "ListSnapshots", request)
+        page = await client.call("ListSnapshots", request)
         found += page.snapshots
         if not page.more:
             return found
@@ -139,7 +126,7 @@ async def delete_snapshot(client: AsyncMetaClient, snapshot: pb.Snapshot) -> Non
             view = await client.call("GetVolume", meta_pb2.GetVolumeRequest(volume_id=snapshot.id))
             are_own = {each.holder.endswith(_OWN_HOLDER_END) for each in view.attachments}
             request.force = are_own == {True} and not view.is_exported
-        await call(client, "DeleteSnapshot", request)
+        await client.call("DeleteSnapshot", request)
 
 
 def id_of(snapshot: pb.Snapshot) -> str:

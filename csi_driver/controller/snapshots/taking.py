@@ -12,7 +12,6 @@ from collections.abc import Mapping, Sequence
 from csi_driver.controller.snapshots.records import (
     GROUP_PREFIX,
     LABEL_BACKUP,
-    call,
     describe_snapshot,
     list_snapshots,
     need_source_volume,
@@ -95,7 +94,7 @@ async def _take(
     client: AsyncMetaClient, name: str, request: pb.CreateSnapshotsRequest
 ) -> list[pb.Snapshot]:
     try:
-        return list((await call(client, "CreateSnapshots", request)).snapshots)
+        return list((await client.call("CreateSnapshots", request)).snapshots)
     except ExistsError:
         short_name = request.snapshots[0].name
         if taken := await taken_before(client, name, short_name, request.group):

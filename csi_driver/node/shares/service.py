@@ -36,7 +36,7 @@ from csi_driver.share_records import (
     wait_for_share,
 )
 from curve_py.client.agent import AsyncAgentClient
-from curve_py.errors import CurveTimeoutError, UnsupportedError
+from curve_py.errors import CurveTimeoutError
 from curve_py.proto import agent_pb2
 from curve_py.service.meta_client import AsyncMetaClient
 
@@ -107,12 +107,6 @@ class ShareNode:
         await wait_for_share(self._client, handle, lambda share: not share.problem, "started")
         try:
             return await self._agent.route_share(handle.volume_id)
-        except UnsupportedError as error:
-            if error.remedy:
-                raise
-            raise failed_precondition(
-                f"The agent of this node is too old for shares. Upgrade it. {error.message}"
-            ) from None
         except CurveTimeoutError as error:
             share = await need_share(self._client, handle)
             cause = share.problem or share.report.warning or error

@@ -10,7 +10,7 @@ from pathlib import Path
 from curve_py.access.files import write_file
 from curve_py.access.key import PRIVATE_KEY_BYTES, Key, Role
 from curve_py.client.access.security import prepare_for_keys
-from curve_py.client.core.calls import Blocking, Operation, feature_call
+from curve_py.client.core.calls import Blocking, Operation, Rpc
 from curve_py.errors import ExistsError, InvalidError
 from curve_py.proto import keys_pb2 as pb
 from curve_py.records.transfers import BackupOrders, backup_orders
@@ -56,7 +56,7 @@ def register_key(
     request = pb.CreateKeyRequest(
         name=name, role=role, pool=pool, subject=subject, public_key=public_key, enrol=enrol
     )
-    return _info((yield from feature_call("keys", "CreateKey", request)))
+    return _info((yield Rpc("CreateKey", request)))
 
 
 def create_key(
@@ -105,7 +105,7 @@ def list_keys() -> Operation[list[KeyInfo]]:
     keys: list[KeyInfo] = []
     while True:
         request = pb.ListKeysRequest(after_name=keys[-1].name if keys else "")
-        page = yield from feature_call("keys", "ListKeys", request)
+        page = yield Rpc("ListKeys", request)
         keys += map(_info, page.keys)
         if not page.more:
             return keys
@@ -113,12 +113,12 @@ def list_keys() -> Operation[list[KeyInfo]]:
 
 def revoke_key(name: str, forget: bool = False, adopt: bool = False) -> Operation[RevokedKey]:
     request = pb.RevokeKeyRequest(name=name, forget=forget, adopt=adopt)
-    answer = yield from feature_call("keys", "RevokeKey", request)
+    answer = yield Rpc("RevokeKey", request)
     return RevokedKey(**asdict(_info(answer)), backups=backup_orders(answer.backups))
 
 
 def own_key(seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Operation[KeyInfo]:
-    return _info((yield from feature_call("keys", "GetOwnKey", pb.GetOwnKeyRequest(), seconds)))
+    return _info((yield Rpc("GetOwnKey", pb.GetOwnKeyRequest(), seconds)))
 
 
 def _info(message: pb.KeyInfo) -> KeyInfo:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from curve_py import clock
 from curve_py.access.credential import Credential
-from curve_py.client.core.calls import Operation, Pause, feature_call
+from curve_py.client.core.calls import Operation, Pause, Rpc
 from curve_py.errors import ConflictError, CurveTimeoutError
 from curve_py.proto import access_pb2 as pb
 from curve_py.proto.access_pb2 import ChangeSecurityRequest
@@ -15,16 +15,15 @@ from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
 
 PATIENCE_SECONDS = 60.0
 _POLL_SECONDS = 0.25
-_FEATURE = "security settings"
 
 
 def status(seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Operation[SecurityStatus]:
-    answer = yield from feature_call(_FEATURE, "GetSecurity", pb.GetSecurityRequest(), seconds)
+    answer = yield Rpc("GetSecurity", pb.GetSecurityRequest(), seconds)
     return _status_of(answer)
 
 
 def change(request: pb.ChangeSecurityRequest) -> Operation[SecurityStatus]:
-    return _status_of((yield from feature_call(_FEATURE, "ChangeSecurity", request)))
+    return _status_of((yield Rpc("ChangeSecurity", request)))
 
 
 def wait(

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.client.core.calls import Blocking, Calling, Operation, Rpc, feature_call
+from curve_py.client.core.calls import Blocking, Calling, Operation, Rpc
 from curve_py.client.core.requests import get_volume
 from curve_py.client.repositories.operations import locate
 from curve_py.client.transfers.operations import has_ended, load
@@ -37,7 +37,6 @@ from curve_py.sizes import parse_rate
 if TYPE_CHECKING:
     from curve_py.backup.named import Call
 
-_call = partial(feature_call, "backups")
 
 KeyFile = Path | str | None
 
@@ -71,7 +70,7 @@ def create_backup(
     yield from get_volume(snapshot)  # a mistyped name must not create a repository
     where = yield from target(url, key_file, rate)
     request = pb.CreateBackupRequest(name=snapshot, target=where, full=full)
-    return transfer_info((yield from _call("CreateBackup", request, FENCE_SECONDS)))
+    return transfer_info((yield Rpc("CreateBackup", request, FENCE_SECONDS)))
 
 
 def adopt(volume: str, key: str, metadata: bool, unowned: bool) -> Operation[BackupOrders]:
@@ -81,7 +80,7 @@ def adopt(volume: str, key: str, metadata: bool, unowned: bool) -> Operation[Bac
             "Give exactly one of VOLUME, --key NAME, --metadata and --unowned.",
         )
     request = AdoptBackupsRequest(volume_name=volume, key=key, metadata=metadata, unowned=unowned)
-    answer = yield from feature_call("owners of backups", "AdoptBackups", request, FENCE_SECONDS)
+    answer = yield Rpc("AdoptBackups", request, FENCE_SECONDS)
     return backup_orders(answer)
 
 
@@ -98,16 +97,16 @@ def schedule_metadata(
         every_seconds=parse_duration(every), target=(yield from target(url, key_file, 0, keep))
     )
     request = pb.ScheduleMetadataRequest(schedule=schedule, no_encryption=no_encryption)
-    return deletions((yield from _call("ScheduleMetadata", request)).deletions)
+    return deletions((yield Rpc("ScheduleMetadata", request)).deletions)
 
 
 def unschedule_metadata() -> Operation[None]:
-    yield from _call("ScheduleMetadata", pb.ScheduleMetadataRequest())
+    yield Rpc("ScheduleMetadata", pb.ScheduleMetadataRequest())
 
 
 def metadata_schedule() -> Operation[BackupPlan | None]:
     request = pb.ListTransfersRequest(page=pb.TransferPage(limit=1))
-    found = (yield from _call("ListTransfers", request)).metadata_schedule
+    found = (yield Rpc("ListTransfers", request)).metadata_schedule
     return backup_plan(found.target, found.every_seconds, found.backed_up_at_ms)
 
 
@@ -137,7 +136,7 @@ def restore(
         with contextlib.suppress(CurveError):  # the credentials may be read-only
             yield Blocking(partial(change_mark, transfer, notes.incarnation))
 
-    yield from _call("PrepareWorker", pb.PrepareWorkerRequest())  # it starts during the look-up
+    yield Rpc("PrepareWorker", pb.PrepareWorkerRequest())  # it starts during the look-up
     url = yield from locate(url)
     yield Blocking(look_up)
     return (yield from load(request, mark))

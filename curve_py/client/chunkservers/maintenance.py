@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from curve_py import clock
 from curve_py.client.chunkservers import operations as chunkserver_operations
 from curve_py.client.chunkservers.stops import request_stop
-from curve_py.client.core.calls import Operation, Pause, feature_call
+from curve_py.client.core.calls import Operation, Pause, Rpc
 from curve_py.durations import parse_duration
 from curve_py.errors import ConflictError, CurveTimeoutError, InvalidError
 from curve_py.proto import meta_pb2 as pb
@@ -41,7 +41,7 @@ def _change(
 ) -> Operation[list[ChunkserverInfo]]:
     wanted = set(map(store_id_bytes, [store_ids] if isinstance(store_ids, str) else store_ids))
     request.store_ids.extend(sorted(wanted))
-    answer = yield from feature_call("maintenance mode", "SetMaintenance", request)
+    answer = yield Rpc("SetMaintenance", request)
     return [chunkserver_info(each) for each in answer.chunkservers if each.store_id in wanted]
 
 

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
 
 from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.client.core.calls import Operation, Pause, Rpc, feature_call
+from curve_py.client.core.calls import Operation, Pause, Rpc
 from curve_py.client.transfers import operations as transfer_operations
 from curve_py.errors import CorruptError, CurveTimeoutError, InvalidError, NoSpaceError
 from curve_py.proto import meta_pb2
@@ -18,7 +17,6 @@ from curve_py.sizes import parse_sector_size, parse_volume_size, refuse_incremen
 
 _CHECK_SECONDS = 5.0
 _SPACE_WAIT_SECONDS = 30.0  # as long as a write waits for freed blocks (R8)
-_call = partial(feature_call, "snapshots")
 
 
 def clone(source: str, name: str, size: int | str | None, pool: str) -> Operation[VolumeInfo]:
@@ -33,7 +31,7 @@ def clone(source: str, name: str, size: int | str | None, pool: str) -> Operatio
         exact_size_bytes=parse_volume_size(size or 0),
         pool_name=pool,
     )
-    return volume_info((yield from _call("CloneVolume", request, FENCE_SECONDS)))
+    return volume_info((yield Rpc("CloneVolume", request, FENCE_SECONDS)))
 
 
 class _Obstacles:
@@ -86,7 +84,7 @@ def flatten(
     name: str, wait: bool, seconds: float | None, explain: Callable[[str], None] | None
 ) -> Operation[VolumeInfo]:
     """A volume also depends on a source until its load, or that of its ancestor, is done."""
-    volume = volume_info((yield from _call("FlattenVolume", pb.FlattenVolumeRequest(name=name))))
+    volume = volume_info((yield Rpc("FlattenVolume", pb.FlattenVolumeRequest(name=name))))
     began = clock.monotonic()
 
     def check_time(_: object = None) -> None:

@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple, TypeVar
 
 from curve_py import clock
-from curve_py.errors import CurveError, UnsupportedError
+from curve_py.errors import CurveError
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS, AsyncMetaClient, MetaClient
 
 Result = TypeVar("Result")
@@ -62,19 +62,9 @@ Step = Rpc | AskEach | Pause | Blocking | Calling
 Operation = Generator[Step, Any, Result]
 
 
-def feature_call(
-    feature: str, method: str, request: Any, seconds: float = DEFAULT_TIMEOUT_SECONDS
-) -> Operation[Any]:
-    """One RPC of a feature that earlier metaservers lack, with an error that says so."""
-    try:
-        return (yield Rpc(method, request, seconds))
-    except UnsupportedError as error:
-        if error.remedy:  # the metaserver knows the request, and says what else is missing
-            raise
-        raise UnsupportedError(
-            f"The metaservers run a version that has no {feature}.",
-            "Upgrade all metaservers. `curve status` shows their versions.",
-        ) from None
+def only(rpc: Rpc) -> Operation[Any]:
+    """The operation that consists of this RPC."""
+    return (yield rpc)
 
 
 def run(client: MetaClient, operation: Operation[Result]) -> Result:

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-import contextlib
-
-from curve_py.client.core.calls import Operation, Rpc, feature_call
-from curve_py.errors import ForbiddenError, InvalidError, NotFoundError
+from curve_py.client.core.calls import Operation, Rpc
+from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.volumes import VolumeInfo, volume_info
-from curve_py.types import CHUNK_BYTES, SMALL_SECTOR_BYTES
-
-SMALL_SECTORS = "sectors of 512 bytes"  # the feature's name in error messages
+from curve_py.types import CHUNK_BYTES
 
 
 def check_positive(what: str, number: int) -> None:
@@ -27,13 +23,6 @@ def check_stripes(stripe_unit_bytes: int, stripe_count: int) -> None:
             "A stripe unit has no effect without a stripe count above 1.",
             "Give a stripe count, or leave the unit out.",
         )
-
-
-def check_sectors_known(sector_bytes: int) -> Operation[None]:
-    """Raises UnsupportedError if the metaservers would ignore that a request has this size."""
-    if sector_bytes == SMALL_SECTOR_BYTES:
-        with contextlib.suppress(InvalidError, NotFoundError, ForbiddenError):  # it names no volume
-            yield from feature_call(SMALL_SECTORS, "SetSectorSize", pb.SetSectorSizeRequest())
 
 
 def get_volume(name: str) -> Operation[VolumeInfo]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, fields
 
-from curve_py.client.core.calls import Operation, feature_call
+from curve_py.client.core.calls import Operation, Rpc
 from curve_py.errors import InvalidError
 from curve_py.proto import event_pb2 as pb
 from curve_py.types import EVENTS_PAGE_MAX
@@ -45,11 +45,11 @@ def list_events(
             before_event_id=events[-1].event_id if events else before_event_id,
             limit=min(limit - len(events), EVENTS_PAGE_MAX),
         )
-        page = yield from feature_call("events", "ListEvents", request)
+        page = yield Rpc("ListEvents", request)
         events += (Event(*(getattr(each, f.name) for f in fields(Event))) for each in page.events)
         if not page.more or len(events) == limit:
             return EventList(tuple(events), page.more, page.recording)
 
 
 def start_events() -> Operation[None]:
-    yield from feature_call("events", "StartEvents", pb.StartEventsRequest())
+    yield Rpc("StartEvents", pb.StartEventsRequest())

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 
 from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.client.core.calls import Operation, feature_call
+from curve_py.client.core.calls import Operation, Rpc
 from curve_py.errors import CurveTimeoutError, InvalidError
 from curve_py.lists import split_list
 from curve_py.nvme import NvmeHost
@@ -18,7 +17,6 @@ from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
 
 WAIT_SECONDS = 60.0
 _HOLD_SECONDS = 1.0
-_call = partial(feature_call, "gateways")
 
 Hosts = Sequence[NvmeHost | str]  # a text is the NQN of a host without a key
 
@@ -54,12 +52,12 @@ def export(
         raw=raw,
         gateways=_names(gateways),
     )
-    return export_info((yield from _call("CreateExport", request)))
+    return export_info((yield Rpc("CreateExport", request)))
 
 
 def get(name: str, wait_seconds: float = 0) -> Operation[ExportInfo]:
     request = pb.GetExportRequest(name=name, wait_ms=int(1000 * wait_seconds))
-    return export_info((yield from _call("GetExport", request)))
+    return export_info((yield Rpc("GetExport", request)))
 
 
 def list_all(seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Operation[GatewayList]:
@@ -67,7 +65,7 @@ def list_all(seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Operation[GatewayList]
     after_volume_id = 0
     while True:
         request = pb.ListExportsRequest(after_volume_id=after_volume_id)
-        page = yield from _call("ListExports", request, seconds)
+        page = yield Rpc("ListExports", request, seconds)
         exports += map(export_info, page.exports)
         if not (after_volume_id := page.next_after_volume_id):
             return GatewayList(tuple(map(gateway_info, page.gateways)), tuple(exports))
@@ -101,14 +99,14 @@ def update(
         gateways=_names(gateways),
         replace=replace,
     )
-    return export_info((yield from _call("UpdateExport", request, FENCE_SECONDS)))
+    return export_info((yield Rpc("UpdateExport", request, FENCE_SECONDS)))
 
 
 def unexport(name: str, force: bool) -> Operation[bool]:
     request = pb.DeleteExportRequest(name=name, force=force)
-    answer: pb.DeleteExportResponse = yield from _call("DeleteExport", request, FENCE_SECONDS)
+    answer: pb.DeleteExportResponse = yield Rpc("DeleteExport", request, FENCE_SECONDS)
     return answer.was_exported
 
 
 def remove(gateway: str) -> Operation[None]:
-    yield from _call("RemoveGateway", pb.RemoveGatewayRequest(name=gateway))
+    yield Rpc("RemoveGateway", pb.RemoveGatewayRequest(name=gateway))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from curve_py.client.core.calls import Operation, feature_call
+from curve_py.client.core.calls import Operation, Rpc
 from curve_py.client.status import health
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.features import FeatureState, feature_states
@@ -17,4 +17,4 @@ def list_features() -> Operation[list[FeatureState]]:
 
 def enable_feature(name: str | None) -> Operation[None]:
     request = pb.EnableFeatureRequest(name=name and name.encode(errors="replace").decode())
-    yield from feature_call("`curve feature enable`", "EnableFeature", request, _ENABLE_SECONDS)
+    yield Rpc("EnableFeature", request, _ENABLE_SECONDS)

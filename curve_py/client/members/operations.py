@@ -10,7 +10,7 @@ from functools import partial
 
 from curve_py import clock
 from curve_py.addresses import numeric_address, parse_address
-from curve_py.client.core.calls import AskEach, Blocking, Operation, Pause, feature_call
+from curve_py.client.core.calls import AskEach, Blocking, Operation, Pause, Rpc
 from curve_py.errors import CurveTimeoutError, InvalidError, NotFoundError
 from curve_py.proto import membership_pb2 as pb
 from curve_py.proto.meta_pb2 import GetNodeStatusRequest, NodeStatus
@@ -19,7 +19,6 @@ from curve_py.types import new_uuid, uuid_bytes, uuid_text
 WAIT_SECONDS = 120.0
 _POLL_SECONDS = 0.2
 _ID_PREFIX_MIN = 4
-_FEATURE = "`curve metaserver`"
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +64,7 @@ def _record(answer: pb.MetaserverList, node_id: bytes = b"") -> MetaserverList:
 
 
 def list_metaservers() -> Operation[MetaserverList]:
-    answer = yield from feature_call(_FEATURE, "ListMetaservers", pb.ListMetaserversRequest())
+    answer = yield Rpc("ListMetaservers", pb.ListMetaserversRequest())
     return _record(answer)
 
 
@@ -109,18 +108,18 @@ def add(grpc: str, peer: str, node_id: str | None, replaces: str) -> Operation[M
     request = pb.ChangeMetaserversRequest(add_id=new_id, grpc_address=grpc, peer_address=peer)
     if replaces:
         request.remove_id = yield from _find(replaces, but=new_id)
-    return _record((yield from feature_call(_FEATURE, "ChangeMetaservers", request)), new_id)
+    return _record((yield Rpc("ChangeMetaservers", request)), new_id)
 
 
 def remove(name: str) -> Operation[MetaserverList]:
     old_id = yield from _find(name)
     request = pb.ChangeMetaserversRequest(remove_id=old_id)
-    return _record((yield from feature_call(_FEATURE, "ChangeMetaservers", request)), old_id)
+    return _record((yield Rpc("ChangeMetaservers", request)), old_id)
 
 
 def move(hosts: Mapping[str, str]) -> Operation[MetaserverList]:
     request = pb.ChangeMetaserversRequest(moved_hosts=hosts)
-    return _record((yield from feature_call(_FEATURE, "ChangeMetaservers", request)))
+    return _record((yield Rpc("ChangeMetaservers", request)))
 
 
 def wait(timeout_seconds: float) -> Operation[MetaserverList]:

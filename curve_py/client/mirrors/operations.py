@@ -13,7 +13,7 @@ from typing import Any
 
 from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.client.core.calls import Blocking, Operation, Pause, feature_call
+from curve_py.client.core.calls import Blocking, Operation, Pause, Rpc
 from curve_py.client.core.requests import get_volume
 from curve_py.client.repositories.operations import locate
 from curve_py.client.transfers.operations import PATIENCE_SECONDS
@@ -33,11 +33,10 @@ from curve_py.types import EVERY_SECONDS_MIN, MIRROR_CATCH_UP_SECONDS_MAX
 
 DRILL_SUFFIX = "-drill"
 _POLL_SECONDS_MIN, _POLL_SECONDS_MAX = 0.02, 0.5
-_call = partial(feature_call, "mirrors")
 
 
 def _get(name: str) -> Operation[pb.Mirror]:
-    found: pb.Mirror = yield from _call("GetMirror", pb.MirrorRequest(name=name))
+    found: pb.Mirror = yield Rpc("GetMirror", pb.MirrorRequest(name=name))
     return found
 
 
@@ -46,7 +45,7 @@ def get(name: str) -> Operation[MirrorInfo]:
 
 
 def list_mirrors() -> Operation[list[MirrorInfo]]:
-    answer = yield from _call("ListMirrors", pb.ListMirrorsRequest())
+    answer = yield Rpc("ListMirrors", pb.ListMirrorsRequest())
     return [mirror_info(each) for each in answer.mirrors]
 
 
@@ -114,7 +113,7 @@ def _setup_request(
 
 def _create(request: pb.CreateMirrorRequest) -> Operation[MirrorInfo]:
     """Waits until the worker has reached the repository, so that a mistake shows in this call."""
-    yield from _call("CreateMirror", request, FENCE_SECONDS)
+    yield Rpc("CreateMirror", request, FENCE_SECONDS)
     began = clock.monotonic()
 
     def is_seen(mirror: pb.Mirror) -> bool:
@@ -174,9 +173,7 @@ def offered(url: str) -> Operation[list[str]]:
 
 def disable(name: str, volumes: Sequence[str], force: bool) -> Operation[None]:
     sources = [pb.MirrorSource(name=each) for each in volumes]
-    yield from _call(
-        "DisableMirror", pb.DisableMirrorRequest(name=name, volumes=sources, force=force)
-    )
+    yield Rpc("DisableMirror", pb.DisableMirrorRequest(name=name, volumes=sources, force=force))
     with contextlib.suppress(NotFoundError):
         yield from _wait(partial(_get, name), lambda found: found.role != "ending", None)
 
@@ -187,7 +184,7 @@ def disable(name: str, volumes: Sequence[str], force: bool) -> Operation[None]:
 def sync(name: str, progress: OnMirror | None) -> Operation[MirrorInfo]:
     asked_at_ms = (yield from _get(name)).now_ms + 1
     yield Pause(0.002)
-    yield from _call("SyncMirror", pb.MirrorRequest(name=name))
+    yield Rpc("SyncMirror", pb.MirrorRequest(name=name))
 
     def is_done(mirror: pb.Mirror) -> bool:
         has_round = mirror.role == "standby" or mirror.round_at_ms >= asked_at_ms
@@ -197,7 +194,7 @@ def sync(name: str, progress: OnMirror | None) -> Operation[MirrorInfo]:
 
 
 def demote(name: str, progress: OnMirror | None = None, *, wait: bool) -> Operation[MirrorInfo]:
-    begun = yield from _call("DemoteMirror", pb.MirrorRequest(name=name), FENCE_SECONDS)
+    begun = yield Rpc("DemoteMirror", pb.MirrorRequest(name=name), FENCE_SECONDS)
 
     def is_done(mirror: pb.Mirror) -> bool:
         if mirror.role not in ("demoting", "standby"):
@@ -230,17 +227,17 @@ def promote(
 
     def ask() -> Operation[Any]:
         request = pb.PromoteMirrorRequest(name=name, force=force, within_seconds=seconds)
-        return (yield from _call("PromoteMirror", request, FENCE_SECONDS + 2 * (seconds or 0)))
+        return (yield Rpc("PromoteMirror", request, FENCE_SECONDS + 2 * (seconds or 0)))
 
     return (yield from _wait(ask, lambda found: found.role == "primary" or not wait, progress))
 
 
 def resync(name: str) -> Operation[MirrorInfo]:
     request = pb.MirrorRequest(name=name)
-    return mirror_info((yield from _call("ResyncMirror", request, FENCE_SECONDS)))
+    return mirror_info((yield Rpc("ResyncMirror", request, FENCE_SECONDS)))
 
 
 def drill(name: str, suffix: str) -> Operation[MirrorClones]:
     request = pb.DrillMirrorRequest(name=name, suffix=suffix)
-    answer = yield from _call("DrillMirror", request, FENCE_SECONDS)
+    answer = yield Rpc("DrillMirror", request, FENCE_SECONDS)
     return MirrorClones(tuple(answer.names), answer.round_at_ms)

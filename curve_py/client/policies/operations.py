@@ -2,18 +2,13 @@
 
 from __future__ import annotations
 
-from functools import partial
-
 from curve_py.client.backups.operations import check_encryption, target
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.client.core.calls import Operation, feature_call
+from curve_py.client.core.calls import Operation, Rpc
 from curve_py.client.policies.options import PolicyOptions, request_of
 from curve_py.errors import InvalidError
 from curve_py.proto import policy_pb2 as pb
 from curve_py.records.policies import PolicyInfo, ProtectionPage, policy_info, protection_page
-
-_call = partial(feature_call, "policies")
-_pausing = partial(feature_call, "pauses of policies")
 
 
 def put(name: str, options: PolicyOptions, exists: bool | None = None) -> Operation[PolicyInfo]:
@@ -27,11 +22,11 @@ def put(name: str, options: PolicyOptions, exists: bool | None = None) -> Operat
 
 
 def send(request: pb.SetPolicyRequest) -> Operation[PolicyInfo]:
-    return policy_info((yield from _call("SetPolicy", request, FENCE_SECONDS)))
+    return policy_info((yield Rpc("SetPolicy", request, FENCE_SECONDS)))
 
 
 def list_policies(name: str = "") -> Operation[list[PolicyInfo]]:
-    answer = yield from _call("ListPolicies", pb.ListPoliciesRequest(name=name))
+    answer = yield Rpc("ListPolicies", pb.ListPoliciesRequest(name=name))
     return [policy_info(each) for each in answer.policies]
 
 
@@ -42,23 +37,19 @@ def get(name: str) -> Operation[PolicyInfo]:
 
 
 def run_now(name: str) -> Operation[PolicyInfo]:
-    return policy_info((yield from _call("RunPolicy", pb.PolicyRequest(name=name), FENCE_SECONDS)))
+    return policy_info((yield Rpc("RunPolicy", pb.PolicyRequest(name=name), FENCE_SECONDS)))
 
 
 def pause(name: str) -> Operation[PolicyInfo]:
-    return policy_info(
-        (yield from _pausing("PausePolicy", pb.PolicyRequest(name=name), FENCE_SECONDS))
-    )
+    return policy_info((yield Rpc("PausePolicy", pb.PolicyRequest(name=name), FENCE_SECONDS)))
 
 
 def resume(name: str) -> Operation[PolicyInfo]:
-    return policy_info(
-        (yield from _pausing("ResumePolicy", pb.PolicyRequest(name=name), FENCE_SECONDS))
-    )
+    return policy_info((yield Rpc("ResumePolicy", pb.PolicyRequest(name=name), FENCE_SECONDS)))
 
 
 def delete(name: str) -> Operation[None]:
-    yield from _call("DeletePolicy", pb.PolicyRequest(name=name), FENCE_SECONDS)
+    yield Rpc("DeletePolicy", pb.PolicyRequest(name=name), FENCE_SECONDS)
 
 
 def protection(
@@ -73,4 +64,4 @@ def protection(
         after=after,
         limit=limit,
     )
-    return protection_page((yield from _call("ListProtection", request)))
+    return protection_page((yield Rpc("ListProtection", request)))

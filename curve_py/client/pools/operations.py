@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from curve_py.client.core.calls import Operation, Rpc, feature_call
+from curve_py.client.core.calls import Operation, Rpc
 from curve_py.client.core.requests import check_positive
-from curve_py.errors import InvalidError, UnsupportedError
+from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.pools import PoolInfo
 from curve_py.rules.health.placement import placement_warning
-from curve_py.rules.pool_settings import are_in_force
 from curve_py.types import uuid_text
-
-_POOL_SETTINGS = "disk classes, quotas or trash"
 
 
 def pools() -> Operation[list[PoolInfo]]:
@@ -41,18 +38,9 @@ def create_pool(
         locality=locality,
         accept_risk=accept_risk,
     )
-    if locality:
-        _check_knows_locality(locality, *(yield Rpc("ListPools", pb.ListPoolsRequest())).pools)
     if any(value for _, value in settings.ListFields()):
-        # An older leader would ignore the settings, and could not delete the pool again.
-        yield from feature_call(_POOL_SETTINGS, "ListTrash", pb.ListTrashRequest(limit=1))
         request.settings.CopyFrom(settings)
     answer = yield Rpc("CreatePool", request)
-    if not are_in_force(settings, answer) or _is_ignored(locality, answer):
-        raise UnsupportedError(
-            f"Pool '{answer.name}' was created without its settings, by an older metaserver.",
-            "Upgrade all metaservers, then run `curve pool update`.",
-        )
     return pool_info(answer)
 
 
@@ -80,37 +68,19 @@ def update_pool(
         accept_risk=accept_risk,
         locality=locality,
     )
-    answer = yield from feature_call(_POOL_SETTINGS, "UpdatePool", request)
-    if (replica_count or failure_domain) and not answer.replicas_most:
-        raise UnsupportedError(
-            "The metaservers are too old to change a replica count or a failure domain.",
-            "Upgrade all metaservers, and run the command again.",
-        )
-    _check_knows_locality(locality, answer)
+    answer = yield Rpc("UpdatePool", request)
     return pool_info(answer)
 
 
-def _is_ignored(locality: str | None, pool: pb.Pool) -> bool:
-    return not pool.locality and (locality or "off").strip().lower() not in ("off", "none")
-
-
-def _check_knows_locality(locality: str | None, *answers: pb.Pool) -> None:
-    if any(_is_ignored(locality, pool) for pool in answers):
-        raise UnsupportedError(
-            "The metaservers are too old for locality.",
-            "Upgrade all servers to version 0.4.0 or later, and run the command again.",
-        )
-
-
 def delete_pool(name: str) -> Operation[None]:
-    yield from feature_call("way to delete a pool", "DeletePool", pb.DeletePoolRequest(name=name))
+    yield Rpc("DeletePool", pb.DeletePoolRequest(name=name))
 
 
 def grow_pool(name: str, copyset_count: int | None, auto_grow: bool | None) -> Operation[PoolInfo]:
     if copyset_count is not None:
         check_positive("The number of copysets", copyset_count)
     request = pb.GrowPoolRequest(name=name, copyset_count=copyset_count, auto_grow=auto_grow)
-    answer = yield from feature_call("pools that grow", "GrowPool", request)
+    answer = yield Rpc("GrowPool", request)
     return pool_info(answer)
 
 

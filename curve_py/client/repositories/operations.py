@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from curve_py.client.core.calls import Calling, Operation, feature_call
+from curve_py.client.core.calls import Calling, Operation, Rpc
 from curve_py.errors import (
     ConflictError,
     CurveError,
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from curve_py.backup.named import Call
     from curve_py.backup.repository import Repository
 
-_call = partial(feature_call, "named repositories")
 
 # True: those of the usual AWS settings. False: none. Or an access key id and its secret key.
 Credentials = bool | tuple[str, str]
@@ -42,16 +41,16 @@ def locate(url: str) -> Operation[str]:
 
 def get(name: str) -> Operation[RepositoryInfo]:
     request = pb.RepositoryRequest(name=name, with_users=True)
-    return repository_info((yield from _call("GetRepository", request)))
+    return repository_info((yield Rpc("GetRepository", request)))
 
 
 def list_repositories() -> Operation[list[RepositoryInfo]]:
-    answer = yield from _call("ListRepositories", pb.ListRepositoriesRequest())
+    answer = yield Rpc("ListRepositories", pb.ListRepositoriesRequest())
     return [repository_info(each) for each in answer.repositories]
 
 
 def delete(name: str) -> Operation[None]:
-    yield from _call("DeleteRepository", pb.RepositoryRequest(name=name))
+    yield Rpc("DeleteRepository", pb.RepositoryRequest(name=name))
 
 
 def create(

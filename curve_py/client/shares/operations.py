@@ -8,11 +8,10 @@ a volume RPC looks the share up first, so that it never changes a volume that is
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 
 from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.client.core.calls import Operation, Pause, Rpc, feature_call
+from curve_py.client.core.calls import Operation, Pause, Rpc
 from curve_py.client.core.requests import check_stripes
 from curve_py.errors import CurveTimeoutError
 from curve_py.lists import split_list
@@ -24,7 +23,6 @@ from curve_py.sizes import grown_size, parse_sector_size
 
 WAIT_SECONDS = 60.0
 _POLL_SECONDS = 0.1
-_call = partial(feature_call, "shares")
 
 
 def create(
@@ -46,11 +44,11 @@ def create(
         floating_address=floating_address,
         allowed_networks=split_list(allow),
     )
-    return share_info((yield from _call("CreateShare", request)))
+    return share_info((yield Rpc("CreateShare", request)))
 
 
 def get(name: str, seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Operation[ShareInfo]:
-    return share_info((yield from _call("GetShare", pb.GetShareRequest(name=name), seconds)))
+    return share_info((yield Rpc("GetShare", pb.GetShareRequest(name=name), seconds)))
 
 
 def list_shares(seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Operation[ShareList]:
@@ -58,7 +56,7 @@ def list_shares(seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Operation[ShareList
     after_volume_id = 0
     while True:
         request = pb.ListSharesRequest(after_volume_id=after_volume_id)
-        page = yield from _call("ListShares", request, seconds)
+        page = yield Rpc("ListShares", request, seconds)
         shares += map(share_info, page.shares)
         if not (after_volume_id := page.next_after_volume_id):
             return ShareList(tuple(shares), tuple(map(share_server_info, page.servers)))
@@ -95,7 +93,7 @@ def update(
         disallow=split_list(disallow),
         floating_address=floating_address,
     )
-    return share_info((yield from _call("UpdateShare", request)))
+    return share_info((yield Rpc("UpdateShare", request)))
 
 
 def unpublish(name: str, node_id: str, force: bool) -> Operation[list[str]]:
@@ -108,7 +106,7 @@ def unpublish(name: str, node_id: str, force: bool) -> Operation[list[str]]:
             node_id=node_id,
             unless_in_use=not force,
         )
-        yield from _call("UnpublishShare", request, FENCE_SECONDS)
+        yield Rpc("UnpublishShare", request, FENCE_SECONDS)
     return sorted({client.node_id for client in clients})
 
 

@@ -7,7 +7,7 @@ from functools import partial
 
 from curve_py.client.backups.operations import KeyFile, check_encryption, metadata_schedule, target
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.client.core.calls import Operation, feature_call
+from curve_py.client.core.calls import Operation, Rpc
 from curve_py.client.core.requests import get_volume
 from curve_py.durations import parse_duration
 from curve_py.errors import InvalidError
@@ -16,8 +16,6 @@ from curve_py.proto import snapshot_pb2 as pb
 from curve_py.records.snapshots import ScheduleInfo, SnapshotInfo, snapshot_info
 from curve_py.records.volumes import VolumeInfo, volume_info
 from curve_py.sizes import parse_rate
-
-_call = partial(feature_call, "snapshots")
 
 
 def split_name(name: str) -> tuple[str, str]:
@@ -50,23 +48,23 @@ def create(
         labels=labels,
         group=group,
     )
-    answer = yield from _call("CreateSnapshots", request, FENCE_SECONDS)
+    answer = yield Rpc("CreateSnapshots", request, FENCE_SECONDS)
     return [snapshot_info(message) for message in answer.snapshots]
 
 
 def get(name: str, with_space: bool = False) -> Operation[SnapshotInfo]:
     request = pb.GetSnapshotRequest(name=_checked(name), with_space=with_space)
-    return snapshot_info((yield from _call("GetSnapshot", request)))
+    return snapshot_info((yield Rpc("GetSnapshot", request)))
 
 
 def delete(name: str, force: bool) -> Operation[None]:
     request = pb.DeleteSnapshotRequest(name=_checked(name), force=force)
-    yield from _call("DeleteSnapshot", request, FENCE_SECONDS)
+    yield Rpc("DeleteSnapshot", request, FENCE_SECONDS)
 
 
 def rollback(name: str) -> Operation[VolumeInfo]:
     request = pb.RollbackVolumeRequest(name=_checked(name))
-    return volume_info((yield from _call("RollbackVolume", request, FENCE_SECONDS)))
+    return volume_info((yield Rpc("RollbackVolume", request, FENCE_SECONDS)))
 
 
 class SnapshotPages:
@@ -89,7 +87,7 @@ class SnapshotPages:
         self._after_id = 0
 
     def next_page(self) -> Operation[list[SnapshotInfo]]:
-        page = yield from _call("ListSnapshots", self._request(after_id=self._after_id))
+        page = yield Rpc("ListSnapshots", self._request(after_id=self._after_id))
         self.has_more = page.more and bool(page.snapshots)
         if self.has_more:
             self._after_id = page.snapshots[-1].id
@@ -144,7 +142,7 @@ def unschedule(volume: str, names: Sequence[str]) -> Operation[tuple[ScheduleInf
 
 
 def update_schedules(request: pb.UpdateSchedulesRequest) -> Operation[tuple[ScheduleInfo, ...]]:
-    return volume_info((yield from _call("UpdateSchedules", request))).schedules
+    return volume_info((yield Rpc("UpdateSchedules", request))).schedules
 
 
 def schedules(volume: str) -> Operation[tuple[ScheduleInfo, ...]]:

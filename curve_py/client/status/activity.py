@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, fields
 
-from curve_py.client.core.calls import Operation, feature_call
+from curve_py.client.core.calls import Operation, Rpc
 from curve_py.errors import InvalidError
 from curve_py.proto import activity_pb2 as pb
 from curve_py.types import ACTIVITY_VOLUMES_MAX, uuid_text
@@ -49,7 +49,7 @@ def get_activity(volume_ids: Sequence[int], limit: int) -> Operation[Activity]:
     if not 1 <= limit <= ACTIVITY_VOLUMES_MAX or len(volume_ids) > ACTIVITY_VOLUMES_MAX:
         raise InvalidError(f"One call reports on 1 to {ACTIVITY_VOLUMES_MAX} volumes.")
     request = pb.GetActivityRequest(volume_ids=volume_ids, limit=limit)
-    return activity_of((yield from feature_call("live I/O rates", "GetActivity", request)))
+    return activity_of((yield Rpc("GetActivity", request)))
 
 
 def activity_of(message: pb.Activity) -> Activity:

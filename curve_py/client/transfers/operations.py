@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
-from functools import partial
 
 from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.client.core.calls import Blocking, Operation, Pause, feature_call
-from curve_py.client.core.requests import check_sectors_known
+from curve_py.client.core.calls import Blocking, Operation, Pause, Rpc
 from curve_py.errors import ConflictError, CurveError, ErrorKind, InvalidError, error_of_kind
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
@@ -28,7 +26,6 @@ from curve_py.types import SMALL_SECTOR_BYTES
 PATIENCE_SECONDS = 60.0
 _START_SECONDS = 10.0
 _POLL_SECONDS_MIN, _POLL_SECONDS_MAX = 0.02, 0.5
-_call = partial(feature_call, "backups")
 _log = logging.getLogger(__name__)
 
 # --- Transfers ----------------------------------------------------------------------------------
@@ -41,7 +38,7 @@ def _valid_task_id(task_id: int) -> int:
 
 
 def get(task_id: int) -> Operation[TransferInfo]:
-    answer = yield from _call(
+    answer = yield Rpc(
         "ListTransfers", pb.ListTransfersRequest(transfer_id=_valid_task_id(task_id))
     )
     return transfer_info(answer.transfers[0])
@@ -78,7 +75,7 @@ def _error_of(transfer: TransferInfo, more: str) -> CurveError:
 
 def cancel(task_id: int) -> Operation[TransferInfo]:
     request = pb.ChangeTransferRequest(transfer_id=_valid_task_id(task_id))
-    return transfer_info((yield from _call("CancelTransfer", request)))
+    return transfer_info((yield Rpc("CancelTransfer", request)))
 
 
 def retry(task_id: int, url: str) -> Operation[TransferInfo]:
@@ -93,7 +90,7 @@ def retry(task_id: int, url: str) -> Operation[TransferInfo]:
         return open_objects(known.url).secrets if is_s3 else pb.TransferSecrets(url=url)
 
     request = pb.ChangeTransferRequest(transfer_id=task_id, secrets=(yield Blocking(find_secrets)))
-    return transfer_info((yield from _call("RetryTransfer", request)))
+    return transfer_info((yield Rpc("RetryTransfer", request)))
 
 
 # --- Loads --------------------------------------------------------------------------------------
@@ -147,8 +144,7 @@ def load(
     """Waits briefly until a worker has opened the source, so that a mistake fails this call. If no
     worker has the load yet, `mark` protects the source from deleters that do not ask this cluster.
     """
-    yield from check_sectors_known(request.volume.sector_bytes)
-    volume = volume_info((yield from _call("LoadVolume", request, FENCE_SECONDS)))
+    volume = volume_info((yield Rpc("LoadVolume", request, FENCE_SECONDS)))
     _warn_if_padded(request, volume)
     if mark and volume.load_id and (first := (yield from get(volume.load_id))).state == "queued":
         yield from mark(first)

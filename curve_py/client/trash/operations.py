@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from curve_py.client.core.calls import Operation, feature_call
+from curve_py.client.core.calls import Operation, Rpc
 from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.volumes import VolumeInfo, volume_info
@@ -33,7 +33,7 @@ def page(
     request = pb.ListTrashRequest(
         pool_name=pool, after_volume_id=after, limit=min(limit, PAGE_MAX), name=name
     )
-    answer = yield from feature_call("trash", "ListTrash", request)
+    answer = yield Rpc("ListTrash", request)
     volumes = [
         TrashedVolume(
             each.volume_id,
@@ -65,11 +65,11 @@ def find(volume: str | int) -> Operation[tuple[TrashedVolume, ...]]:
 
 def restore(volume: str | int, new_name: str) -> Operation[VolumeInfo]:
     request = pb.RestoreVolumeRequest(new_name=new_name, **_selection(volume))
-    return volume_info((yield from feature_call("trash", "RestoreVolume", request)))
+    return volume_info((yield Rpc("RestoreVolume", request)))
 
 
 def purge(volume: str | int) -> Operation[None]:
-    yield from feature_call("trash", "PurgeVolume", pb.PurgeVolumeRequest(**_selection(volume)))
+    yield Rpc("PurgeVolume", pb.PurgeVolumeRequest(**_selection(volume)))
 
 
 def _selection(volume: str | int) -> dict[str, Any]:

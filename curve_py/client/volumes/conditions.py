@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from curve_py.client.core.calls import Operation, feature_call
+from curve_py.client.core.calls import Operation, Rpc
 from curve_py.proto import meta_pb2 as pb
 from curve_py.types import CONDITION_VOLUMES_MAX
 
@@ -30,7 +30,7 @@ def get_conditions(
         request = pb.GetVolumeConditionsRequest(
             volume_ids=part, without_space=without_space, without_healthy=without_healthy
         )
-        answer = yield from feature_call("health of volumes", "GetVolumeConditions", request)
+        answer = yield Rpc("GetVolumeConditions", request)
         found += (
             VolumeCondition(
                 each.volume_id,

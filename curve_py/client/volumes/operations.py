@@ -5,10 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from curve_py.client.core.calls import Operation, Rpc, feature_call
+from curve_py.client.core.calls import Operation, Rpc
 from curve_py.client.core.requests import (
-    SMALL_SECTORS,
-    check_sectors_known,
     check_stripes,
     get_volume,
 )
@@ -56,14 +54,13 @@ def create_volume(
         encrypted=encrypted,
         sector_bytes=parse_device_sector(sector_size),
     )
-    yield from check_sectors_known(request.sector_bytes)
     answer = yield Rpc("CreateVolume", request)
     return volume_info(answer)
 
 
 def set_sector_size(name: str, sector_size: int | str) -> Operation[VolumeInfo]:
     request = pb.SetSectorSizeRequest(name=name, sector_bytes=parse_device_sector(sector_size))
-    return volume_info((yield from feature_call(SMALL_SECTORS, "SetSectorSize", request)))
+    return volume_info((yield Rpc("SetSectorSize", request)))
 
 
 def label_volume(
@@ -71,7 +68,7 @@ def label_volume(
 ) -> Operation[VolumeInfo]:
     keys = [remove] if isinstance(remove, str) else remove
     request = pb.LabelVolumeRequest(name=name, labels=labels, remove=keys)
-    return volume_info((yield from feature_call("changes of labels", "LabelVolume", request)))
+    return volume_info((yield Rpc("LabelVolume", request)))
 
 
 def get_usage(name: str) -> Operation[VolumeUsage]:
@@ -102,7 +99,7 @@ def set_volume_qos(name: str, volume_id: int = 0, **limits: Any) -> Operation[Vo
     check_limits(changes)
     if changes:
         request = SetVolumeQosRequest(name=name, volume_id=volume_id, limits=changes)
-        answer = yield from feature_call("I/O limits", "SetVolumeQos", request)
+        answer = yield Rpc("SetVolumeQos", request)
     else:
         answer = yield Rpc("GetVolume", pb.GetVolumeRequest(name=name, volume_id=volume_id))
     return volume_info(answer)
@@ -110,7 +107,7 @@ def set_volume_qos(name: str, volume_id: int = 0, **limits: Any) -> Operation[Vo
 
 def rename_volume(name: str, new_name: str) -> Operation[VolumeInfo]:
     request = pb.RenameVolumeRequest(name=name, new_name=new_name)
-    answer = yield from feature_call("way to rename a volume", "RenameVolume", request)
+    answer = yield Rpc("RenameVolume", request)
     return volume_info(answer)
 
 

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from fastapi import Request
 
 from curve_py.access.key import Role
-from curve_py.client.core.calls import feature_call
 from curve_py.proto.keys_pb2 import EndTokenRequest
 from curve_py.service.callers import acting_for
 from curve_py.service.tokens import digest_of, expiry_of
@@ -51,7 +50,7 @@ async def end_session(cluster: Cluster, request: Request) -> None:
     token = request.state.token
     expires_at_ms = min(1000 * expiry_of(token), _EXPIRY_MS_MAX)
     ending = EndTokenRequest(digest=digest_of(token), expires_at_ms=expires_at_ms)
-    await cluster.run(feature_call("signing out", "EndToken", ending))
+    await cluster.client.call("EndToken", ending)
 
 
 def _may(key: KeyRecord | None, route: Callable[..., object]) -> bool:

@@ -28,7 +28,7 @@ from curve_py.backup.requests import restore_request
 from curve_py.client import ScheduleInfo
 from curve_py.client.backups import operations as backup_operations
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.client.core.calls import blocking_call, feature_call
+from curve_py.client.core.calls import Rpc, blocking_call, only
 from curve_py.client.snapshots import operations as snapshot_operations
 from curve_py.client.transfers import operations as transfer_operations
 from curve_py.durations import parse_duration
@@ -266,8 +266,7 @@ async def create_backup(
     access = await access_to(cluster, state, body.url, credentials)
     target = await target_at(cluster, access, body.recipient or "", rate=parse_rate(body.rate))
     request = CreateBackupRequest(name=snapshot.name, target=target, full=body.full)
-    order = feature_call("backups", "CreateBackup", request, FENCE_SECONDS)
-    return transfer_info(await cluster.run(order))
+    return transfer_info(await cluster.run(only(Rpc("CreateBackup", request, FENCE_SECONDS))))
 
 
 @router.post("/backups/restore", status_code=201)
@@ -375,7 +374,7 @@ async def remove_schedule(
 async def retry_task(cluster: Cluster, credentials: Credentials, task_id: TaskId) -> TransferInfo:
     """Resumes a backup or a load that has failed, with these credentials or with those it has."""
     request = ChangeTransferRequest(transfer_id=task_id, secrets=credentials)
-    return transfer_info(await cluster.run(feature_call("backups", "RetryTransfer", request)))
+    return transfer_info(await cluster.client.call("RetryTransfer", request))
 
 
 def _look_up(access: Access, backup: str) -> LoadVolumeRequest:

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 
 from pydantic import Field
 
-from curve_py.client.core.calls import feature_call
 from curve_py.client.snapshots import operations
 from curve_py.proto.snapshot_pb2 import ListSnapshotsRequest
 from curve_py.records.snapshots import SnapshotInfo, snapshot_info
@@ -43,7 +42,7 @@ async def list_snapshots(
 ) -> SnapshotPage:
     """The snapshots of one volume or of all, in order of id."""
     request = ListSnapshotsRequest(volume_name=volume, after_id=after, limit=limit)
-    page = await cluster.run(feature_call("snapshots", "ListSnapshots", request))
+    page = await cluster.client.call("ListSnapshots", request)
     snapshots = [shapes.extended(Snapshot, snapshot_info(each)) for each in page.snapshots]
     return SnapshotPage(snapshots, next=snapshots[-1].snapshot_id if page.more else None)
 

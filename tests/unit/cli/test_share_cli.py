@@ -7,8 +7,6 @@ from dataclasses import replace
 import pytest
 
 from curve_py.cli.share import create
-from curve_py.client.shares import operations as share_operations
-from curve_py.errors import UnsupportedError
 from curve_py.proto import share_pb2 as pb
 from curve_py.records.shares import share_info
 
@@ -139,13 +137,6 @@ async def test_findings(shell):
     assert await shell.codes() == [("share_sizes_not_enforced", "data")]
     shell.reported = {"enforces_sizes": True}
     assert await shell.codes() == []
-
-
-def test_old_metaservers_are_named_as_the_cause():
-    operation = share_operations.list_shares()
-    next(operation)
-    with pytest.raises(UnsupportedError, match=r"has no shares\. Upgrade all metaservers"):
-        operation.throw(UnsupportedError("m:1 does not know this request: Method not found."))
 
 
 def test_the_mount_command_of_an_ipv6_server():

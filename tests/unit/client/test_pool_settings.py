@@ -1,11 +1,10 @@
-"""A pool's settings as people write them, and what an older metaserver makes of them."""
+"""A pool's settings as people write them."""
 
 from __future__ import annotations
 
 import pytest
 
-from curve_py.client.pools import operations as pool_operations
-from curve_py.errors import InvalidError, UnsupportedError
+from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.pool_settings import pool_settings
 
@@ -34,17 +33,3 @@ def test_bad_values_are_refused(name, values):
     for value in values:
         with pytest.raises(InvalidError):
             pool_settings(**{name: value})
-
-
-def test_an_older_metaserver_cannot_ignore_a_setting():
-    def create(**settings):
-        return pool_operations.create_pool("p", 3, 4, "", None, pool_settings(**settings))
-
-    assert next(create(quota="none")).method == "CreatePool"
-    refused, overtaken = create(quota="1G"), create(quota="1G")
-    assert next(refused).method == next(overtaken).method != "CreatePool"
-    with pytest.raises(UnsupportedError, match="Upgrade all metaservers"):
-        refused.throw(UnsupportedError("Unknown method."))
-    overtaken.send(pb.ListTrashResponse())
-    with pytest.raises(UnsupportedError, match="without its settings"):
-        overtaken.send(pb.Pool(name="p"))

@@ -12,7 +12,6 @@ from types import SimpleNamespace
 import grpc
 import pytest
 
-from csi_driver.controller.service import Controller
 from csi_driver.failures import CsiError
 from csi_driver.mounter.client import MountError
 from csi_driver.mounter.mount_table import Mount
@@ -20,13 +19,9 @@ from csi_driver.node.shares import takeover_watch
 from csi_driver.node.shares.service import ShareNode
 from csi_driver.node.shares.takeover_watch import TakeoverWatch
 from csi_driver.proto import csi_pb2 as csi
-from csi_driver.request.capabilities import Access
 from csi_driver.request.handle import ShareHandle
-from curve_py.client.agent import AsyncAgentClient
 from curve_py.errors import UnavailableError
 from curve_py.proto import agent_pb2
-from curve_py.proto import share_pb2 as pb
-from curve_py.service.meta_client import AsyncMetaClient
 
 UUID = "6a1c0f7e-1111-5000-8000-000000000511"
 FIRST, SECOND, OTHER = ShareHandle(7, UUID, 1), ShareHandle(7, UUID, 2), ShareHandle(8, UUID)
@@ -161,29 +156,3 @@ async def test_each_nfs_client_is_told_of_each_new_server(monkeypatch):
     assert (await asked())[:2] == ["/3", "/3"]
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)
-
-
-async def test_services_without_the_calls_for_shares_are_named(tmp_path):
-    old = grpc.aio.server()
-    port = old.add_insecure_port("127.0.0.1:0")
-    old.add_insecure_port(f"unix:{tmp_path}/s")
-    await old.start()
-    request = csi.CreateVolumeRequest(
-        name="v",
-        volume_capabilities=[{"mount": {}, "access_mode": {"mode": Mode.MULTI_NODE_MULTI_WRITER}}],
-    )
-
-    async def get_share(*_):
-        return pb.Share(uuid=UUID, clients=[{"node_id": "n"}])
-
-    try:
-        async with AsyncMetaClient([f"127.0.0.1:{port}"], bytes(32)) as client:
-            with pytest.raises(CsiError, match="metaservers are too old for shares"):
-                await Controller(client, "zone").CreateVolume(request, None)
-        async with AsyncAgentClient(tmp_path / "s") as agent:
-            kernel = Kernel(mounted(OTHER, "/staged"))
-            node = ShareNode("n", SimpleNamespace(call=get_share), agent, kernel, None)
-            with pytest.raises(CsiError, match="agent of this node is too old for shares"):
-                await node.stage(OTHER, Access(Mode.MULTI_NODE_MULTI_WRITER, "xfs"), "/staged")
-    finally:
-        await old.stop(None)

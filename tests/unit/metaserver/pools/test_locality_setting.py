@@ -11,7 +11,7 @@ from curve_py.client.core.calls import run_async
 from curve_py.client.core.map_watch import watch_map
 from curve_py.client.pools import operations
 from curve_py.client.status.activity import get_activity
-from curve_py.errors import ConflictError, InvalidError, NotFoundError, UnsupportedError
+from curve_py.errors import ConflictError, InvalidError, NotFoundError
 from curve_py.features import FEATURES, PRUNING
 from curve_py.proto import meta_pb2 as pb
 from metaserver.adapters import log_version
@@ -88,13 +88,6 @@ async def test_an_upgraded_cluster_waits_for_a_valid_request(as_released, cluste
     assert (await update(cluster, " Zone")).locality == "zone"
     assert all(store.enabled & PRUNING.bit for store in cluster.stores)
     assert (await create(cluster, "new")).locality == "host"
-
-
-def test_the_library_notices_a_metaserver_that_ignores_it():
-    operation = operations.update_pool("default", pb.PoolSettings(), locality="zone")
-    next(operation)
-    with pytest.raises(UnsupportedError, match="too old for locality"):
-        operation.send(pb.Pool(name="default"))
 
 
 async def test_the_activity_has_the_share_of_near_requests(cluster):
