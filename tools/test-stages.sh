@@ -1,6 +1,9 @@
 # What each stage of tools/test does: the stage NAME is the function stage_NAME. tools/test sources
-# this file, and decides which stages run and when.
+# this file, and decides which stages run and when. A slow stage gets the name of one of its parts.
 # shellcheck shell=bash
+
+# shellcheck source=tools/test-parts.sh
+source tools/test-parts.sh
 
 results=$CURVE_BUILD/results
 bin=$CURVE_VENV/bin
@@ -80,6 +83,7 @@ stage_native() {
 stage_sanitize() {
   # Without the fio engine (fio itself has no sanitizers) and without the deliberate bugs.
   build_native "$CURVE_BUILD/sanitize" -DCURVE_SANITIZE=address,undefined -DCURVE_FIO_SOURCE=
+  [ "$1" = tests ] || return 0
   run_ctest "$CURVE_BUILD/sanitize" sanitize --exclude-regex '^raft_mutants_test'
 }
 
@@ -109,6 +113,7 @@ same_runs() {
 # Data races, in a build of its own: the other sanitizers do not go together with this one.
 stage_tsan() {
   build_native "$CURVE_BUILD/tsan" -DCURVE_SANITIZE=thread -DCURVE_FIO_SOURCE=
+  [ "$1" = tests ] || return 0
   # This sanitizer takes a child with the same memory (native/export/apart.h) for a fork.
   run_ctest "$CURVE_BUILD/tsan" tsan --exclude-regex '^raft_mutants_test|\.LoopDevice'
   run_sim "$CURVE_BUILD/tsan" "${SIM_SEEDS_SANITIZED:-10}"
@@ -143,8 +148,8 @@ stage_sim() {
 }
 
 stage_seeds() {
-  build_native "$CURVE_BUILD"
-  run_sim "$CURVE_BUILD" "${SIM_SEEDS_LONG:-10000}"
+  CURVE_TARGET=curve_sim build_native "$CURVE_BUILD"
+  run_sim "$CURVE_BUILD" $((${1#*-} - ${1%-*} + 1)) --start "${1%-*}"
 }
 
 # as_one_test COMMAND...: runs the command and counts it as one test.
@@ -155,7 +160,12 @@ as_one_test() {
   return $status
 }
 
-stage_mutants() { as_one_test tools/sim --mutants; }
+stage_mutants() {
+  local names
+  mapfile -t names < <(awk -v part="$1" -v parts="$mutant_parts" \
+    '!/^#/ && NF && NR % parts + 1 == part { print $1 }' native/sim/mutants.txt)
+  as_one_test tools/sim --mutants "${names[@]}"
+}
 stage_models() { as_one_test tools/model; }
 
 stage_fuzz() {
@@ -295,39 +305,27 @@ stage_newest() {
 
 # Here every server is executed and does its own imports, as it does for users.
 stage_long() {
-  local status=0 folders=(nodes basic unit cluster csi faults deploy)
+  local files
+  mapfile -t files < <(long_files "$1")
   tools/install-deps openjdk-17-jre-headless
   install_conda_program postgres postgresql=17
-  install_programs_for "${folders[@]}"
+  install_programs_for "${long_folders[@]}"
   export TEST_FORKS=0
-  run_pytest long 3 tests/long || status=$?
-  run_pytest marked-long 3 "${folders[@]/#/tests/}" -m long || status=$?
-  return $status
+  [[ $1 != *-* ]] || files+=(-m long)
+  run_pytest "long-$1" 3 "${files[@]}"
 }
 
-# Each guest counts as one test.
 stage_vm() {
-  local guest status=0
-  for guest in "" --agent --agent-nbd --agent-limits --ext4-growth --share --nvme --luks \
-    --vhost-user --machines; do
-    if tools/vm-test ${guest:+"$guest"}; then count 1 0 0; else count 0 1 0 && status=1; fi
-  done
-  if grep -qx VERSION_CODENAME=bookworm /etc/os-release; then
-    for guest in --ublk --ublk-csi; do
-      as_one_test tools/vm-test "$guest" || status=1
-      as_one_test tools/vm-test --newest "$guest" || status=1
-    done
-    as_one_test tools/vm-test --newest --share || status=1
-  else
-    note "skipped: the newer kernels are fetched only on Debian 12"
-    count 0 0 5
-  fi
-  return $status
+  local guest=${1#newest-} options=()
+  [ "$guest" = "$1" ] || options+=(--newest)
+  [ "$guest" = nbd ] || options+=("--${guest%:*}")
+  [[ $guest != *:* ]] || options+=(-k "test_${guest#*:}.py")
+  as_one_test tools/vm-test "${options[@]}"
 }
 
 stage_aarch64() {
-  if [ "$(uname -m)" = x86_64 ] && grep -qx VERSION_CODENAME=bookworm /etc/os-release; then
-    as_one_test tools/aarch64
+  if [ "$(uname -m)" = x86_64 ] && is_debian_12; then
+    as_one_test tools/aarch64 "$1"
   else
     note "skipped: the cross-build needs Debian 12 on x86-64"
     count 0 0 1
@@ -336,8 +334,9 @@ stage_aarch64() {
 
 stage_kubernetes() {
   local status=0
-  tools/kubernetes test --quiet --junitxml="$results/kubernetes.xml" || status=$?
-  count_report kubernetes || status=$?
+  tools/kubernetes test --quiet --junitxml="$results/kubernetes-$1.xml" \
+    "tests/kubernetes/test_$1.py" || status=$?
+  count_report "kubernetes-$1" || status=$?
   return $status
 }
 
