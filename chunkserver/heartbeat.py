@@ -31,7 +31,7 @@ from chunkserver.report import store_features, store_report
 from chunkserver.scrub_deadline import ScrubDeadline
 from chunkserver.scrub_findings import ScrubFindings
 from chunkserver.store import Store
-from curve_py import clock
+from curve_py import clock, supervisor
 from curve_py.backoff import jittered
 from curve_py.errors import (
     CurveError,
@@ -159,8 +159,7 @@ class Heartbeats:
             except CurveError as error:
                 self._obstacle = _obstacle(error)
                 return
-            with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(stop.wait(), self._interval_seconds)
+            await supervisor.wait_for(stop, self._interval_seconds)
 
     def _is_copy(self) -> bool:
         """A known copy must not serve merely because the metaservers are down."""

@@ -29,6 +29,7 @@ from chunkserver.reopening import ChunkserverFiles
 from chunkserver.scrub_deadline import ScrubDeadline
 from chunkserver.settings import ChunkserverSettings
 from chunkserver.store import Store, format_store, open_store, was_complete
+from curve_py import supervisor
 from curve_py.access.credential import Credential
 from curve_py.addresses import numeric_address
 from curve_py.errors import ConfigError, CorruptError, CurveError, ExistsError, FencedError
@@ -172,12 +173,14 @@ async def serve(
     client = AsyncMetaClient(settings.metaservers, credential)
     place = place_of(settings.store_path, str(settings.wal.resolve()))
     instance = Instance(Service.CHUNKSERVER, uuid_text(native.store_id), place, settings.store_path)
-    holding = instance.attach_to(client)
     beating: asyncio.Task[FencedError | ExistsError] | None = None
     misses = MissReports(native, client)
     store.on_misses = misses.add
-    rekeying = asyncio.create_task(credential.follow(store.set_keyring))
-    reporting = asyncio.create_task(misses.run())
+    loops = [
+        instance.attach_to(client),
+        supervisor.keep(credential.follow, store.set_keyring),
+        supervisor.keep(misses.run),
+    ]
     try:
         http_address = await http.start(settings.http_listen, credential)
         servicer = AdminServicer(store, data_address, http_address)
@@ -241,9 +244,7 @@ async def serve(
         remember(settings, native, removed=True)
         raise
     finally:
-        for task in filter(None, (beating, reporting, rekeying, holding)):
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
+        await supervisor.cancel(filter(None, (beating, *loops)))
         with contextlib.suppress(grpc.RpcError):
             await server.stop(GRACE_SECONDS)
         if reopener and reopener.is_leaving:

@@ -12,6 +12,7 @@ import logging
 import zlib
 from pathlib import Path
 
+from curve_py import supervisor
 from curve_py.files import write_durably
 
 _log = logging.getLogger(__name__)
@@ -33,7 +34,7 @@ class MetadataWitness:
         if progress and progress != self.progress:
             self.progress = progress
             if self._saving is None or self._saving.done():
-                self._saving = asyncio.create_task(self._save())
+                self._saving = supervisor.start(self._save())
 
     async def _save(self) -> None:
         saved = b""

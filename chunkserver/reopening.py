@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import os
 import socket
-import threading
 
 from chunkserver.devices import readable_path
 from chunkserver.lost import is_absent
@@ -17,7 +16,7 @@ from chunkserver.native import extension
 from chunkserver.ports import NativeStore
 from chunkserver.settings import ChunkserverSettings
 from chunkserver.store import open_store
-from curve_py import clock
+from curve_py import clock, supervisor
 from curve_py.access.credential import Credential
 from curve_py.errors import ConflictError, CurveError
 from curve_py.proto.meta_pb2 import ReportDiskFaultRequest
@@ -58,9 +57,7 @@ class ChunkserverFiles:
 
     def begin_reporting(self, reopener: Reopener[NativeStore]) -> None:
         """Tells the metaservers of the fault for as long as it lasts. Never blocks."""
-        threading.Thread(
-            target=self._report, args=(reopener,), name="curve-disk-report", daemon=True
-        ).start()
+        supervisor.keep_in_thread("curve-disk-report", self._report, reopener)
 
     def _report(self, reopener: Reopener[NativeStore]) -> None:
         with MetaClient(self._settings.metaservers, self._credential) as client:

@@ -41,6 +41,7 @@ from csi_driver.proto.csi_pb2_grpc import (
 )
 from csi_driver.server import Funnel, listen, make_server
 from csi_driver.settings import CsiSettings
+from curve_py import supervisor
 from curve_py.access.credential import Credential
 from curve_py.access.key import Role
 from curve_py.client.agent import AsyncAgentClient
@@ -89,7 +90,7 @@ async def serve(settings: CsiSettings, credential: Credential, stop: asyncio.Eve
     )
     identity = Identity(settings.driver_name)
     subject = settings.node_id if settings.mode == "node" else ""
-    tending = [asyncio.create_task(keep_refreshed(client, _ROLES[settings.mode], subject))]
+    tending = [keep_refreshed(client, _ROLES[settings.mode], subject)]
     try:
         http_address = await http.start(settings.http_listen)
         add_IdentityServicer_to_server(identity, server)
@@ -118,26 +119,26 @@ async def serve(settings: CsiSettings, credential: Credential, stop: asyncio.Eve
                 _log.warning("mounted ext4 does not grow here: CAP_SYS_RESOURCE is missing")
             lost_mounts = LostMounts(settings, client, devices, mounter, node.unbound)
             tending += [
-                asyncio.create_task(lost_mounts.run()),
-                asyncio.create_task(upkeep.run()),
-                asyncio.create_task(node.keep_registered()),
-                asyncio.create_task(watch.run()),
-                asyncio.create_task(PathWatch(routes, initiator, settings.watch_seconds).run()),
+                supervisor.keep(lost_mounts.run),
+                supervisor.keep(upkeep.run),
+                supervisor.keep(node.keep_registered),
+                supervisor.keep(watch.run),
+                supervisor.keep(PathWatch(routes, initiator, settings.watch_seconds).run),
             ]
             if settings.sync_before_snapshots:
-                syncing = follow_sync_orders(client, devices, mounter, settings.node_id)
-                tending.append(asyncio.create_task(syncing))
+                arguments = client, devices, mounter, settings.node_id
+                tending.append(supervisor.keep(follow_sync_orders, *arguments))
         listen(server, settings.socket)
         await server.start()
         _log.info(
             "serving",
             extra={"endpoint": settings.endpoint, "mode": settings.mode, "http": http_address},
         )
-        await _until(stop, mounter)
+        await supervisor.first_of(stop.wait(), (mounter.ended if mounter else stop).wait())
+        if not stop.is_set():
+            raise InternalError("The mount helper has ended.", "Start the driver again.")
     finally:
-        for task in tending:
-            task.cancel()
-        await asyncio.gather(*tending, return_exceptions=True)
+        await supervisor.cancel(tending)
         with contextlib.suppress(grpc.RpcError):
             await server.stop(GRACE_SECONDS)
         await funnel.close()
@@ -146,15 +147,3 @@ async def serve(settings: CsiSettings, credential: Credential, stop: asyncio.Eve
         await agent.close()
         await cluster.close()
         await http.close()
-
-
-async def _until(stop: asyncio.Event, mounter: Mounter | None) -> None:
-    """Raises CurveError when the mount helper is gone: whoever started us starts us again."""
-    waits = [asyncio.create_task(stop.wait())]
-    if mounter is not None:
-        waits.append(asyncio.create_task(mounter.ended.wait()))
-    await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
-    for each in waits:
-        each.cancel()
-    if not stop.is_set():
-        raise InternalError("The mount helper has ended.", "Start the driver again.")

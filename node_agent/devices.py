@@ -22,6 +22,7 @@ from dataclasses import replace
 from typing import Any
 from weakref import WeakValueDictionary
 
+from curve_py import supervisor
 from curve_py.backoff import Backoff
 from curve_py.client import AsyncCluster, AsyncVolume
 from curve_py.client.core.attachment import Attached
@@ -40,7 +41,7 @@ from curve_py.errors import (
     UnsupportedError,
 )
 from curve_py.host.doctor import choose
-from curve_py.host_errors import explain, host_error, host_error_in
+from curve_py.host_errors import explain, host_error_in
 from curve_py.linux.read_ahead import parse_read_ahead, read_ahead_of, set_read_ahead
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto import meta_pb2
@@ -407,8 +408,8 @@ class Devices:
             os.close(descriptor)
             self._holder.drop(uuid)
         self._start(self._sweep())
-        self._start(self._look_after())
-        self._start(self._watch_pools())
+        self._start(supervisor.keep_up(self._look_after))
+        self._start(supervisor.keep_up(self._watch_pools))
         if held:
             self._start(self._take_strays_later(set(held)))
 
@@ -579,16 +580,10 @@ class Devices:
             _log.info("grown", extra=extra)
 
     def _start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-        task = asyncio.create_task(work)
+        task = supervisor.start(work)
         self._tasks.add(task)
-        task.add_done_callback(self._done)
+        task.add_done_callback(self._tasks.discard)
         return task
-
-    def _done(self, task: asyncio.Task[None]) -> None:
-        self._tasks.discard(task)
-        if not task.cancelled() and (error := task.exception()) is not None:
-            extra = {"error": str(found)} if (found := host_error(error)) else {}
-            _log.error("work on a device failed", exc_info=error, extra=extra)
 
     # --- Taken away -----------------------------------------------------------------------------
 

@@ -15,6 +15,7 @@ import logging
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
+from curve_py import supervisor
 from curve_py.access.credential import Credential
 from curve_py.access.key import Key
 from curve_py.backoff import jittered
@@ -71,7 +72,7 @@ class Persistence:
                 text = path.with_suffix(_READ_AHEAD).read_text()
                 entry = replace(entry, read_ahead_bytes=parse_read_ahead(text))
             self._entries[entry.volume_uuid] = entry
-            self._restoring[entry.volume_uuid] = asyncio.create_task(self._restore(entry))
+            self._restoring[entry.volume_uuid] = supervisor.keep(self._restore, entry)
 
     async def stop_restoring(self) -> None:
         for task in self._restoring.values():

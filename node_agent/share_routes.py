@@ -17,6 +17,7 @@ import time
 
 from google.protobuf.message import DecodeError
 
+from curve_py import supervisor
 from curve_py.addresses import source_address
 from curve_py.backoff import jittered
 from curve_py.errors import CurveError, CurveTimeoutError, NotFoundError, UnsupportedError
@@ -60,8 +61,7 @@ class ShareRoutes:
 
     async def close(self) -> None:
         if self._following is not None:
-            self._following.cancel()
-            await asyncio.gather(self._following, return_exceptions=True)
+            await supervisor.cancel([self._following])
 
     def messages(self) -> list[agent_pb2.RoutedShare]:
         return [self._message(route) for route in self._applied.applied]
@@ -119,7 +119,7 @@ class ShareRoutes:
         """Makes sure that another poll begins, and returns its number."""
         self._wanted_poll = self._polls_begun + 1
         if self._following is None or self._following.done():
-            self._following = asyncio.create_task(self._keep_following())
+            self._following = supervisor.keep(self._keep_following)
         return self._wanted_poll
 
     async def _keep_following(self) -> None:

@@ -20,6 +20,7 @@ from typing import NoReturn
 import grpc
 from prometheus_client import CollectorRegistry
 
+from curve_py import supervisor
 from curve_py.access.credential import Credential
 from curve_py.access.key import Role
 from curve_py.client import AsyncCluster
@@ -144,7 +145,7 @@ async def serve(
     # A device that waits, for a cluster without a quorum, must not hold up the others.
     asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(_THREADS_MAX))
     registry = CollectorRegistry()
-    http = ready = None
+    http = None
     server = make_server(None, registry)
     cluster = AsyncCluster(settings.metaservers, credential)
     io_threads = settings.io_threads or automatic_threads(len(os.sched_getaffinity(0)))
@@ -162,11 +163,13 @@ async def serve(
     )
     persistence = Persistence(devices, settings, credential)
     reports = TroubleReports(cluster.client, identity, devices, persistence, records)
-    reporting = asyncio.create_task(reports.run(stop))
-    obeying = asyncio.create_task(follow_orders(cluster.client, settings.node_id))
-    watching = asyncio.create_task(fail_stalled_at_shutdown(devices, settings.stop_seconds))
     shares = ShareRoutes(cluster.client, settings)
-    refreshing = asyncio.create_task(keep_refreshed(cluster.client, Role.NODE, settings.node_id))
+    loops = [
+        supervisor.keep(reports.run, stop),
+        supervisor.keep(follow_orders, cluster.client, settings.node_id),
+        supervisor.keep(fail_stalled_at_shutdown, devices, settings.stop_seconds),
+        keep_refreshed(cluster.client, Role.NODE, settings.node_id),
+    ]
     try:
         await asyncio.to_thread(records.make)
         shares.resume()
@@ -198,7 +201,7 @@ async def serve(
             },
         )
         if settings.ready_file is not None:
-            ready = asyncio.create_task(_report_ready(devices, settings.ready_file))
+            loops.append(supervisor.start(_report_ready(devices, settings.ready_file)))
         await stop.wait()
         holder.stopping()
         await devices.drain(settings.stop_seconds)  # who unmounts may ask for them meanwhile
@@ -207,13 +210,8 @@ async def serve(
             _leave_devices(error)
         raise
     finally:
-        refreshing.cancel()
-        obeying.cancel()
-        watching.cancel()
-        reporting.cancel()
+        await supervisor.cancel(loops)
         await persistence.stop_restoring()
-        if ready is not None:
-            ready.cancel()
         with contextlib.suppress(grpc.RpcError):
             await server.stop(GRACE_SECONDS)
         await shares.close()

@@ -24,6 +24,7 @@ import grpc
 from csi_driver.failures import CsiError
 from csi_driver.mounter.mount_table import Mount, mounts_at, parse_mount_table
 from csi_driver.mounter.nvme_table import Controller, Subsystem
+from curve_py import supervisor
 from curve_py.luks.mappings import Mapping
 from curve_py.luks.passphrase import Passphrase
 
@@ -93,7 +94,7 @@ class Mounter:
         self._waiting: dict[int, asyncio.Future[Any]] = {}
         self._hanging: dict[int, str] = {}  # commands that nobody waits for any more
         self.ended = asyncio.Event()
-        self._receiving = asyncio.create_task(self._receive(reader))
+        self._receiving = supervisor.start(self._receive(reader))
 
     @classmethod
     async def start(cls, module: str = "csi_driver.mounter.process", *arguments: str) -> Self:
@@ -130,10 +131,11 @@ class Mounter:
                     future.set_result(answer["result"])
         except (OSError, ValueError):
             pass
-        self.ended.set()
-        for future in self._waiting.values():
-            if not future.done():
-                future.set_exception(MountError("ended", "The mount helper has ended."))
+        finally:
+            self.ended.set()
+            for future in self._waiting.values():
+                if not future.done():
+                    future.set_exception(MountError("ended", "The mount helper has ended."))
 
     async def _call(self, command: str, wait: float = QUICK_SECONDS, /, **arguments: Any) -> Any:
         if self.ended.is_set():

@@ -39,6 +39,7 @@ from csi_driver.request.parameters import (
     wanted_read_ahead,
 )
 from csi_driver.request.volume_request import context_of
+from curve_py import supervisor
 from curve_py.errors import ConflictError, CurveError, NotFoundError
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
@@ -180,7 +181,7 @@ class Upkeep:
         if before is not None and not before.done():
             work.close()
             return
-        tasks[device.volume_id] = asyncio.create_task(logged())
+        tasks[device.volume_id] = supervisor.start(logged())
 
     async def _care(self, handle: Handle) -> _Care:
         care = self._cares.get(handle.volume_id)

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import contextlib
 import logging
-import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence, Set
 from concurrent.futures import ThreadPoolExecutor
@@ -39,6 +38,7 @@ from csi_driver.operator.nodes import Nodes
 from csi_driver.operator.release import unless_gone
 from csi_driver.operator.workloads import Workloads
 from csi_driver.request.handle import parse_handle, parse_share_handle
+from curve_py import supervisor
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.errors import CurveError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
@@ -65,7 +65,7 @@ class Failover:
         self.plans: Mapping[str, str] = {}  # by node, for plans.py; it is replaced, never changed
 
     def start(self) -> None:
-        threading.Thread(target=self._run, name="failover", daemon=True).start()
+        supervisor.keep_in_thread("failover", self._run)
 
     def _run(self) -> None:
         while True:

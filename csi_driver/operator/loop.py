@@ -43,6 +43,7 @@ from csi_driver.operator.security import Security, secret_items
 from csi_driver.operator.uninstall_guard import create_uninstall_guard
 from csi_driver.operator.unused_keys import delete_unused_keys
 from csi_driver.operator.workloads import Workloads
+from curve_py import supervisor
 from curve_py.access.credential import Credential
 from curve_py.client import Cluster
 from curve_py.errors import ConflictError, CurveError
@@ -116,14 +117,13 @@ class Operator:
         http = HttpPort(CollectorRegistry(), lambda: Health(True, "running"), lambda: self._state)
         await http.start(http_listen)
         self._nodes.start()
-        stopped = asyncio.create_task(stop.wait())
         try:
             while not stop.is_set():
                 state = await asyncio.to_thread(self._try_pass)
                 if state != self._state:
                     _log.info(state.text)
                 self._state = state
-                await asyncio.wait([stopped], timeout=_IDLE_SECONDS if state.ok else _BUSY_SECONDS)
+                await supervisor.wait_for(stop, _IDLE_SECONDS if state.ok else _BUSY_SECONDS)
         finally:
             await http.close()
 

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import json
 import logging
-import threading
 import time
 from collections.abc import Mapping, Sequence
 
@@ -21,6 +20,7 @@ from lightkube.resources.core_v1 import Node, Pod
 from csi_driver.operator.events import record_event
 from csi_driver.operator.workloads import Workloads
 from csi_driver.request.handle import parse_handle
+from curve_py import supervisor
 from curve_py.errors import CurveError
 from curve_py.proto.health_pb2 import DeviceTrouble, GetLostMountsRequest
 from curve_py.service.meta_client import MetaClient
@@ -76,7 +76,7 @@ class LostPods:
         self._looks: dict[str, float] = {}  # by the UID of a Pod
 
     def start(self) -> None:
-        threading.Thread(target=self._run, name="lost-pods", daemon=True).start()
+        supervisor.keep_in_thread("lost-pods", self._run)
 
     def _run(self) -> None:
         while True:

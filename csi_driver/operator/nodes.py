@@ -17,6 +17,7 @@ from lightkube import Client
 from lightkube.resources.core_v1 import Node
 
 from csi_driver.operator.node_life import NodeState, state_of
+from curve_py import supervisor
 
 _WATCH_SECONDS = 300
 _RETRY_SECONDS = 2.0
@@ -32,7 +33,7 @@ class Nodes:
 
     def start(self) -> None:
         for job, seconds in ((self._watch, _RETRY_SECONDS), (self._list, _LIST_SECONDS)):
-            threading.Thread(target=_repeat, args=(job, seconds), daemon=True).start()
+            supervisor.keep_in_thread("nodes", _repeat, job, seconds)
 
     def _list(self) -> str | None:
         listed = self._api.list(Node)

@@ -25,7 +25,7 @@ from csi_driver.node.upkeep import Upkeep
 from csi_driver.share_server.ganesha_config import quoted
 from csi_driver.share_server.helper.client import PROGRAM_MODULE, Helper
 from csi_driver.share_server.metrics import ServerMetrics
-from csi_driver.share_server.parts import Parts, first_of
+from csi_driver.share_server.parts import Parts
 from csi_driver.share_server.settings import ShareServerSettings
 from csi_driver.share_server.shares import Shares
 from curve_py.access.credential import Credential
@@ -44,6 +44,7 @@ from curve_py.service.instance import Instance, Service, place_of
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.service.structured_log import set_up_logging
+from curve_py.supervisor import cancel, first_of
 
 PROGRAM = "curve-share-server"
 _log = logging.getLogger(__name__)
@@ -157,12 +158,11 @@ async def _serve(
             client, served, helper, staging.growth, in_flight, _UPKEEP_SECONDS, registry
         )
         _log.info("serving", extra={"node": node_id, "address": address, "http": http_address})
-        refreshing = keep_refreshed(client, Role.SHARE_SERVER, node_id)
-        holding = instance.attach_to(client)
+        loops = [keep_refreshed(client, Role.SHARE_SERVER, node_id), instance.attach_to(client)]
         try:
-            await first_of(shares.run(), upkeep.run(), refreshing, become_ready(shares))
+            await first_of(shares.run(), upkeep.run(), become_ready(shares))
         finally:
-            holding.cancel()
+            await cancel(loops)
 
     async def become_ready(shares: Shares) -> None:
         nonlocal readiness

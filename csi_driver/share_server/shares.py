@@ -15,13 +15,15 @@ from pathlib import Path
 
 from csi_driver.request.handle import Handle, parse_handle
 from csi_driver.share_server import floating
-from csi_driver.share_server.parts import Parts, first_of
+from csi_driver.share_server.parts import Parts
 from csi_driver.share_server.paths import SharePaths
 from csi_driver.share_server.record import ShareRecord
 from csi_driver.share_server.share import Share
+from curve_py import supervisor
 from curve_py.backoff import jittered
 from curve_py.errors import CurveError
 from curve_py.proto import share_pb2 as pb
+from curve_py.supervisor import first_of
 from curve_py.version import VERSION
 
 _log = logging.getLogger(__name__)
@@ -72,12 +74,10 @@ class Shares:
         """Asks the metaservers to move all shares, and then stops those that are still here."""
         self._is_leaving = True
         self._has_news.set()
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._is_empty.wait(), self._parts.settings.stop_seconds)
+        await supervisor.wait_for(self._is_empty, self._parts.settings.stop_seconds)
         self._is_closed = True
         self._assign([])
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._is_empty.wait(), _RELEASE_SECONDS)
+        await supervisor.wait_for(self._is_empty, _RELEASE_SECONDS)
         # The next server's TakeShare waits until the leader has a heartbeat without the share.
         with contextlib.suppress(CurveError):
             await self._parts.client.call("ShareHeartbeat", self._request(), _FAREWELL_SECONDS)

@@ -24,6 +24,7 @@ from typing import Any
 from prometheus_client import CollectorRegistry
 from prometheus_client.core import Metric
 
+from curve_py import supervisor
 from curve_py.client import AttachMode, Cluster, Volume
 from curve_py.client.core.attachment import Attached
 from curve_py.client.core.calls import Operation, run
@@ -106,11 +107,8 @@ class Exporter:
                 os.replace(temporary, control)
             self._announce()
             asyncio.get_running_loop().call_later(START_SECONDS, self._end_if_unused)
-            waits = {asyncio.ensure_future(event.wait()) for event in (stop, self._unused)}
-            watching = asyncio.create_task(self._watch_pools())
-            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
-            for wait in (*waits, watching):
-                wait.cancel()
+            watching = supervisor.keep_up(self._watch_pools)
+            await supervisor.first_of(stop.wait(), self._unused.wait(), watching)
             server.close()
         finally:
             control.unlink(missing_ok=True)

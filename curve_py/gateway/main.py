@@ -96,7 +96,7 @@ async def _serve(
     registry = CollectorRegistry()
     registry.register(TargetMetrics(node, gateway.exports))
     http = HttpPort(registry, lambda: Health(True, "running"), gateway.readiness)
-    refreshing = asyncio.create_task(keep_refreshed(client, Role.GATEWAY, settings.name))
+    refreshing = keep_refreshed(client, Role.GATEWAY, settings.name)
     try:
         http_address = await http.start(settings.http_listen)
         _log.info("starting", extra={"gateway": settings.name, "http": http_address})

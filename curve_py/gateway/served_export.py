@@ -14,6 +14,7 @@ import logging
 import time
 from collections.abc import Mapping
 
+from curve_py import supervisor
 from curve_py.backoff import jittered
 from curve_py.client.core.attachment import Attached, attach, attach_request
 from curve_py.client.core.calls import run_async
@@ -83,7 +84,7 @@ class ServedExport:
         if self._task is None:
             self._failure = ""
             if self.is_chosen:
-                self._task = asyncio.create_task(self._serve())
+                self._task = supervisor.keep(self._serve)
 
     def release(self) -> None:
         """Makes the path standby."""
@@ -115,6 +116,7 @@ class ServedExport:
 
     async def _serve(self) -> None:
         """Keeps the volume attached under one generation, until `release`."""
+        self._close_volume()  # after a restart by the supervisor
         while True:
             try:
                 await self._use(await self._attach())
@@ -150,7 +152,7 @@ class ServedExport:
             if self.handle == handle:
                 node.update_map(handle, encoded)
 
-        watch = asyncio.create_task(watch_map(self._client, attached, take_map, lambda _: None))
+        watch = supervisor.start(watch_map(self._client, attached, take_map, lambda _: None))
         stall, full_pool = StallWatch(time.monotonic()), FullPoolWatch()
         try:
             while not (watch.done() or node.fenced(handle)):

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import threading
 
+from curve_py import supervisor
 from curve_py.access.credential import TRUST_SECONDS
 from curve_py.access.key import Role
 from curve_py.client.access.enrolment import refresh
@@ -20,10 +20,14 @@ from curve_py.service.meta_client import AsyncMetaClient
 _log = logging.getLogger(__name__)
 
 
-async def keep_refreshed(client: AsyncMetaClient, role: Role, subject: str = "") -> None:
-    """For a service; runs until it is cancelled."""
+def keep_refreshed(client: AsyncMetaClient, role: Role, subject: str = "") -> asyncio.Task[None]:
+    """For a service. The task runs until it is cancelled."""
     if login := Login.of_this_pod(client.credential.path, client.metaservers):
-        threading.Thread(target=login.run, args=(False,), name="login", daemon=True).start()
+        supervisor.keep_in_thread("login", login.run, False)
+    return supervisor.keep(_refresh_often, client, role, subject)
+
+
+async def _refresh_often(client: AsyncMetaClient, role: Role, subject: str) -> None:
     complaint = ""
     while True:
         await asyncio.sleep(TRUST_SECONDS)

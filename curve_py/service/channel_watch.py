@@ -10,6 +10,8 @@ import threading
 import weakref
 from collections.abc import Callable
 
+from curve_py import supervisor
+
 INTERVAL_SECONDS = 1.0
 
 
@@ -28,7 +30,7 @@ class _Watch:
         with self._lock:
             if self._stop is None:
                 stop = threading.Event()
-                threading.Thread(None, self._run, "curve-channels", (stop,), daemon=True).start()
+                supervisor.keep_in_thread("curve-channels", self._run, stop)
                 self._stop = stop
             self._checks.add(weakref.WeakMethod(check))
 

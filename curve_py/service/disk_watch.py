@@ -18,6 +18,7 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
+from curve_py import supervisor
 from curve_py.proto.common_pb2 import DiskFault
 
 PROBE_OFFSET_BYTES = 32 * 1024  # between the two superblocks of the data, or anchors of a WAL
@@ -146,7 +147,7 @@ class DiskWatch:
         self._on_fault = on_fault
         self._lock = threading.Lock()
         self._ended = threading.Event()
-        threading.Thread(target=self._run, name="curve-disk-watch", daemon=True).start()
+        supervisor.keep_in_thread("curve-disk-watch", self._run)
 
     def check(self, *, has_store_failed: bool) -> None:
         """Looks for errors at once. Never waits for a disk."""

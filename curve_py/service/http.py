@@ -23,6 +23,7 @@ from starlette.responses import JSONResponse, Response
 from starlette.types import Receive, Scope, Send
 from uvicorn.middleware.proxy_headers import ProxyHeadersMiddleware
 
+from curve_py import supervisor
 from curve_py.access.credential import Credential
 from curve_py.errors import ConfigError
 from curve_py.host_errors import listen_remedy
@@ -127,7 +128,7 @@ class HttpPort:
         self._routes = ProxyHeadersMiddleware(self._routes, config.forwarded_allow_ips)
         self._credential = credential
         self._server = _Server(config)
-        self._task = asyncio.create_task(self._server.serve(sockets=[]))
+        self._task = supervisor.start(self._server.serve(sockets=[]))
         hosts = [*names, host, socket.gethostname(), "localhost", "127.0.0.1", "::1"]
         certificates = OwnCertificates(credential, "http/1.1", hosts) if credential else None
         self._acceptor = Acceptor(listener, self._server.protocol, certificates)

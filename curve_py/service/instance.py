@@ -20,6 +20,7 @@ import socket
 from enum import StrEnum
 from pathlib import Path
 
+from curve_py import supervisor
 from curve_py.backoff import jittered
 from curve_py.errors import CurveError
 from curve_py.files import write_durably
@@ -98,7 +99,7 @@ class Instance:
     def attach_to(self, client: AsyncMetaClient) -> asyncio.Task[None]:
         """Names this instance in all calls of `client`. The task keeps the name until cancelled."""
         client.instance = self.message
-        return asyncio.create_task(self._hold(client))
+        return supervisor.keep(self._hold, client)
 
     async def wait_for_name(self, client: AsyncMetaClient, stop: asyncio.Event) -> None:
         """For a server that must also start while no leader answers, unless it is a known copy."""
@@ -119,8 +120,7 @@ class Instance:
                 await self._take(answer)
             if not (answer.refusal if answer else self.is_copy):
                 return
-            with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(stop.wait(), _RETRY_SECONDS)
+            await supervisor.wait_for(stop, _RETRY_SECONDS)
 
     async def _hold(self, client: AsyncMetaClient) -> None:
         while True:

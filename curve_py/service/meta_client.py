@@ -17,7 +17,7 @@ from typing import Any
 
 import grpc
 
-from curve_py import clock
+from curve_py import clock, supervisor
 from curve_py.access.credential import Credential
 from curve_py.backoff import Backoff
 from curve_py.errors import (
@@ -324,9 +324,7 @@ class MetaClient:
         with self._lock:
             if self._refreshing is None and self._channels:
                 self._refreshing = threading.Event()
-                threading.Thread(
-                    target=refresh, args=(self._refreshing,), name="curve-members", daemon=True
-                ).start()
+                supervisor.keep_in_thread("curve-members", refresh, self._refreshing)
 
     def _learn_from(self, address: str) -> bool:
         """Returns whether that metaserver has answered, and not with an outdated list."""
@@ -448,7 +446,7 @@ class AsyncMetaClient:
 
     def _start_refreshing(self) -> None:
         if self._refreshing is None:
-            self._refreshing = asyncio.get_running_loop().create_task(self._refresh())
+            self._refreshing = supervisor.keep(self._refresh)
 
     async def _refresh(self) -> None:
         known = self._route.known

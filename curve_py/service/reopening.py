@@ -8,12 +8,11 @@ Owns: the present fault, the backoff and its limit. Thread: the asyncio loop; an
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Generic, Protocol, TypeVar
 
-from curve_py import clock
+from curve_py import clock, supervisor
 from curve_py.disk_faults import describe_fault
 from curve_py.errors import CurveError
 from curve_py.proto.common_pb2 import DiskFault
@@ -166,5 +165,4 @@ class Reopener(Generic[Opened]):
         self.fault = fault
 
     async def _pause(self, seconds: float) -> None:
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._stop.wait(), seconds)
+        await supervisor.wait_for(self._stop, seconds)

@@ -63,7 +63,7 @@ async def _serve(settings: WorkerSettings, cluster: Cluster, stop: asyncio.Event
     signalled = asyncio.create_task(stop.wait())
     signalled.add_done_callback(lambda _: stopping.set())
     client = AsyncMetaClient(settings.metaservers, cluster.credential)
-    refreshing = asyncio.create_task(keep_refreshed(client, Role.WORKER))
+    refreshing = keep_refreshed(client, Role.WORKER)
     # Only for its crashes. It has its own client, because older leaders refuse this instance.
     reporter = AsyncMetaClient(settings.metaservers, cluster.credential)
     instance = Instance(Service.WORKER, socket.gethostname(), "", None, worker.name)

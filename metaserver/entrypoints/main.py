@@ -13,6 +13,7 @@ from functools import partial
 
 import grpc
 
+from curve_py import supervisor
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Keyring
 from curve_py.access.protection import check_protection, record_protection
@@ -220,7 +221,7 @@ async def serve(
     parts.metaserver.health.attention.echo = server.echo
     parts.status.crowding = server.crowding
     parts.status.space = FreeSpace(settings.data_dir).latest
-    auditing = asyncio.create_task(gatekeeper.run())
+    auditing = supervisor.keep(gatekeeper.run)
     try:
         replicator.start()
         tls_names = [split_address(settings.advertised)[0], *settings.tls_names]
@@ -269,21 +270,19 @@ async def _run(
         listed.configure(configured)
         parts.node.set_members(listed.members, parts.replicator.applied_term)
 
-    resolving = asyncio.create_task(names.follow(readdress))
-    rekeying = asyncio.create_task(credential.follow(apply))
-    following = asyncio.create_task(listed.follow(parts.replicator, parts.node, save))
-    passing_on = asyncio.create_task(parts.security.pass_on())
+    loops = [
+        supervisor.keep(names.follow, readdress),
+        supervisor.keep(credential.follow, apply),
+        supervisor.keep(listed.follow, parts.replicator, parts.node, save),
+        supervisor.keep(parts.security.pass_on),
+    ]
     try:
         await parts.replicator.run(stop)
     finally:
-        following.cancel()
-        resolving.cancel()
-        rekeying.cancel()
-        passing_on.cancel()
+        await supervisor.cancel(loops)
         if listed.node_id not in staying_ids(listed.members):
             # Clients that know only this metaserver still have to learn the new list from it.
-            with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(stop.wait(), listed.notice_seconds())
+            await supervisor.wait_for(stop, listed.notice_seconds())
 
 
 async def _close(parts: Parts, server: Server, http: HttpPort) -> None:

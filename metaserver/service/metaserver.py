@@ -19,6 +19,7 @@ from curve_py.errors import (
     NotFoundError,
     error_of_kind,
 )
+from curve_py.supervisor import wait_for
 from curve_py.types import new_uuid, uuid_text
 from metaserver.domain.cluster import FOUNDING_REQUEST_ID, VERSION_MAX, InitCluster
 from metaserver.domain.command import Command, Outcome
@@ -32,7 +33,7 @@ from metaserver.service.clock_skews import ClockSkews
 from metaserver.service.health import DOWN_AFTER_SECONDS, Health
 from metaserver.service.instances import Instances
 from metaserver.service.map_watches import MapWatches
-from metaserver.service.passes import until, wait_for
+from metaserver.service.passes import until
 from metaserver.service.replicator import Replicator
 
 DEFAULT_POOL = "default"

@@ -1,8 +1,8 @@
 """The one runner of the leader's duties, which go over the state again and again.
 
-A duty is one pass, and each pass says when the next is due. The replicator starts the duties when
-this metaserver begins to lead, starts one again after an error, and cancels them when it steps
-down. Thread: the asyncio loop.
+A duty is one pass, and each pass says when the next is due. The replicator starts the duties under
+the supervisor when this metaserver begins to lead, and cancels them when it steps down.
+Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from typing import NamedTuple, TypeVar
 
 from curve_py import clock
 from curve_py.errors import CurveError
+from curve_py.supervisor import wait_for
 from metaserver.service.replicator import Replicator
 from metaserver.service.watches import Watches
 
@@ -45,12 +46,6 @@ def on_change(*, unfinished: bool = False, pause_seconds: float = 0.0) -> Pace:
 
 def soon() -> Pace:
     return Pace(PASS_SECONDS)
-
-
-async def wait_for(changed: asyncio.Event, seconds: float | None) -> None:
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(seconds):
-            await changed.wait()
 
 
 async def repeat(

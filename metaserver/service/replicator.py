@@ -11,7 +11,6 @@ The loop is never held longer than a slice. Thread: the asyncio loop.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 import math
 import os
@@ -19,7 +18,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import asdict
 from typing import cast
 
-from curve_py import clock
+from curve_py import clock, supervisor
 from curve_py.disk_faults import describe_fault
 from curve_py.errors import (
     BusyError,
@@ -79,7 +78,6 @@ EVENTS_PER_TURN = 32
 SUBMIT_SECONDS = 10.0
 _SNAPSHOT_PIECE_BYTES = 256 * 1024
 _SNAPSHOT_RETRY_SECONDS = 3.0
-_DUTY_RESTART_SECONDS = 1.0
 _LEAD_RETRY_SECONDS = 0.02
 _HANDING_OVER_SECONDS = 1.0  # what may pass until another leads
 _HAND_OVER_AGAIN_SECONDS = 10.0
@@ -359,7 +357,7 @@ class Replicator:
                 await self._install(event)
             case SnapshotWanted():
                 if self._snapshotting is None or self._snapshotting.done():
-                    self._snapshotting = asyncio.create_task(self._make_snapshot())
+                    self._snapshotting = supervisor.keep(self._make_snapshot)
             case Stopped(error=error):
                 self._events.stopped = True
                 if error:
@@ -446,7 +444,7 @@ class Replicator:
             _log.info("leader changed", extra={"term": event.term, "leader": event.leader_id})
         if event.is_leader:
             self._leader_term = event.term
-            self._leading = asyncio.create_task(self._lead())
+            self._leading = supervisor.keep(self._lead)
 
     async def _step_down(self) -> None:
         self._leader_term = 0
@@ -477,25 +475,7 @@ class Replicator:
         self.watches.notify_all()
         async with asyncio.TaskGroup() as group:
             for duty in self.duties:
-                group.create_task(self._keep_up(duty))
-
-    async def _keep_up(self, duty: Duty) -> None:
-        task = asyncio.current_task()
-        while True:
-            try:
-                await duty()
-                return
-            except NotLeaderError:
-                pause = _LEAD_RETRY_SECONDS
-            except CurveError as error:
-                _log.warning("a duty is tried again", extra={"error": str(error)})
-                pause = _DUTY_RESTART_SECONDS
-            except Exception:
-                _log.exception("a duty failed and is started again")
-                pause = _DUTY_RESTART_SECONDS
-            if task is not None and task.cancelling():
-                return  # asyncio.gather raises what one of its tasks met instead of CancelledError
-            await asyncio.sleep(pause)
+                group.create_task(supervisor.keep_up(duty))
 
     # --- Snapshots ------------------------------------------------------------------------------
 
@@ -512,10 +492,7 @@ class Replicator:
                 if self.snapshot_failure != error.message:
                     _log.error("the snapshot is tried again", extra={"error": error.message})
                 self.snapshot_failure = error.message
-            except Exception:
-                _log.exception("the snapshot failed; it is tried again")
-            with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self._closing.wait(), _SNAPSHOT_RETRY_SECONDS)
+            await supervisor.wait_for(self._closing, _SNAPSHOT_RETRY_SECONDS)
 
     async def _write_snapshot(self) -> None:
         """Serializes in slices on the loop; the disk is waited for elsewhere. Also what was written

@@ -12,7 +12,7 @@ import secrets
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
-from curve_py import clock
+from curve_py import clock, supervisor
 
 SYNC_SECONDS = 3.0  # less than one try of a client's call
 _POLL_SECONDS = 30.0
@@ -69,9 +69,7 @@ class SyncOrders:
             if node.next.is_due.is_set():
                 node.taken, node.next = node.next, _Batch()
                 return node.taken.number, node.taken.volume_ids
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(2):
-                    await node.next.is_due.wait()
+            await supervisor.wait_for(node.next.is_due, 2)
         return 0, set()
 
     def _forget_absent(self) -> None:

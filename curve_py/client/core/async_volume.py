@@ -11,6 +11,7 @@ from collections.abc import Callable
 from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
+from curve_py import supervisor
 from curve_py.client.core import full_pool
 from curve_py.client.core.attachment import Attached, detach, fetch_map, resize
 from curve_py.client.core.calls import Operation, run_async
@@ -42,8 +43,8 @@ class AsyncVolume(VolumeBase):
         self._users = 0
         self._idle = asyncio.Event()
         self._idle.set()
-        self._watching = asyncio.create_task(
-            watch_map(connection.client, attachment, self._take_map, self._take_loss)
+        self._watching = supervisor.keep(
+            watch_map, connection.client, attachment, self._take_map, self._take_loss
         )
 
     async def read(self, offset: int, size: int) -> bytes:

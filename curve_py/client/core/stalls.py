@@ -13,7 +13,7 @@ import threading
 import weakref
 from collections.abc import Callable, Sequence
 
-from curve_py import clock
+from curve_py import clock, supervisor
 from curve_py.access.credential import Credential
 from curve_py.client.core.native import VolumeNode
 from curve_py.errors import ClosedError, CurveError
@@ -42,7 +42,7 @@ class StallReporter:
         self._reported: dict[tuple[int, int], float] = {}  # when, by volume and epoch
         self._stop = threading.Event()
         self._looking = threading.RLock()  # a signal handler may close it
-        threading.Thread(target=self._run, name="curve-stalls", daemon=True).start()
+        supervisor.keep_in_thread("curve-stalls", self._run)
 
     @classmethod
     def of_node(
@@ -75,6 +75,7 @@ class StallReporter:
         finally:
             if self._client is not None:
                 self._client.close()
+                self._client = None
 
     def _report(self, packed: bytes) -> None:
         stalls = {

@@ -13,7 +13,7 @@ import hashlib
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 
-from curve_py import clock
+from curve_py import clock, supervisor
 from curve_py.access import steps
 from curve_py.access.credential import RELOAD_SECONDS, TRUST_SECONDS, Credential, rank
 from curve_py.access.keyring import Keyring, Step
@@ -128,7 +128,7 @@ class Security:
             return Pace(_PASS_SECONDS, await self._pass(keyring) if keyring.generation else None)
 
         with self._replicator.watches.servers() as changed:
-            following = asyncio.create_task(self._credential.follow(lambda _: changed.set()))
+            following = supervisor.keep(self._credential.follow, lambda _: changed.set())
             try:
                 await repeat(one_pass, contextlib.nullcontext(changed))
             finally:

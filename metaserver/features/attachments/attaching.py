@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 
 from curve_py.access.keyring import Keyring
 from curve_py.errors import ConflictError, CurveTimeoutError, FencedError, UnavailableError
+from curve_py.supervisor import wait_for
 from curve_py.types import new_uuid
 from metaserver.domain.cluster import VERSIONS_AHEAD, RaiseVersions
 from metaserver.domain.fencing import revoked_max
@@ -30,7 +31,6 @@ from metaserver.features.attachments.records import Attachment, Published, Unpub
 from metaserver.features.pools.records import Locality
 from metaserver.features.volumes.records import Volume, ending, freeing
 from metaserver.service.metaserver import ATTACH_SECONDS, FENCE_LOOK_SECONDS, Metaserver
-from metaserver.service.passes import wait_for
 
 _LOCATIONS_AT_ONCE = 8
 

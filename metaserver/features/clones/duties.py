@@ -16,6 +16,7 @@ from dataclasses import replace
 
 from curve_py import clock
 from curve_py.errors import ConflictError, CurveTimeoutError, NoSpaceError, NotFoundError
+from curve_py.supervisor import wait_for
 from metaserver.domain.layer_ports import LayerItem, LayerStep
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.results import Postponed, Refusal
@@ -39,7 +40,7 @@ from metaserver.features.snapshots.layer_orders import TRIES, LayerOrders, by_co
 from metaserver.features.snapshots.taking import VolumeSnapshots
 from metaserver.features.volumes.records import Volume
 from metaserver.service.metaserver import STUCK_REMEDY, Metaserver, error_of
-from metaserver.service.passes import PASS_SECONDS, Pace, for_each, on_change, repeat, wait_for
+from metaserver.service.passes import PASS_SECONDS, Pace, for_each, on_change, repeat
 from metaserver.service.unreadable import inherits_lost_sectors
 
 _log = logging.getLogger(__name__)

@@ -14,13 +14,14 @@ from curve_py import clock
 from curve_py.errors import ErrorKind
 from curve_py.proto.mirror_pb2 import MirrorGap, MirrorSighting
 from curve_py.rules.health.findings import MIRROR_GRACE_SECONDS, MIRROR_LAG_INTERVALS
+from curve_py.supervisor import wait_for
 from metaserver.domain.transfers import is_paused
 from metaserver.features.mirrors.gaps import applied_round, own_gaps, peer_gaps
 from metaserver.features.mirrors.records import Mirror, MirrorRole, Round
 from metaserver.features.transfers.records import Progress
 from metaserver.features.transfers.workers import Workers
 from metaserver.features.volumes.records import Volume
-from metaserver.service.passes import until, wait_for
+from metaserver.service.passes import until
 from metaserver.service.replicator import Replicator
 
 STATES = ("ok", "lagging", "split", "stopped", "failing", "incomplete", "unknown")

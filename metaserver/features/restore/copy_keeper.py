@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 
 from curve_py import clock
 from curve_py.sizes import format_size
+from curve_py.supervisor import wait_for
 from curve_py.types import metadata_record_bytes
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import UnreachableError
@@ -27,7 +28,7 @@ from metaserver.domain.survey import CopyGateway, HeldCopy
 from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
 from metaserver.features.restore.copy_format import Stamp, began_at_ms, seal
 from metaserver.service.health import Health
-from metaserver.service.passes import Pace, repeat, wait_for
+from metaserver.service.passes import Pace, repeat
 from metaserver.service.replicator import Replicator
 
 _log = logging.getLogger(__name__)

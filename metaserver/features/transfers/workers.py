@@ -21,6 +21,7 @@ from curve_py.chart import by_place
 from curve_py.errors import CurveError, ErrorKind
 from curve_py.rules.placement import volume_ranges
 from curve_py.sources.pin import Pin
+from curve_py.supervisor import wait_for
 from metaserver.domain import mirrors
 from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.state import Changes, MetaState
@@ -29,7 +30,7 @@ from metaserver.features.transfers.credentials import with_renewal
 from metaserver.features.transfers.records import Progress, Transfer, TransferKind
 from metaserver.features.transfers.room import room_bytes
 from metaserver.service.health import Health
-from metaserver.service.passes import Pace, on_change, repeat, wait_for
+from metaserver.service.passes import Pace, on_change, repeat
 from metaserver.service.replicator import Replicator
 from metaserver.service.watches import Waiters
 

@@ -11,7 +11,6 @@ from prometheus_client import CollectorRegistry
 from csi_driver.request.handle import Handle
 from csi_driver.share_server.helper.client import Helper
 from csi_driver.share_server.metrics import ServerMetrics
-from csi_driver.share_server.parts import first_of
 from csi_driver.share_server.paths import SharePaths
 from csi_driver.share_server.record import ShareRecord
 from csi_driver.share_server.share import Share
@@ -19,6 +18,7 @@ from csi_driver.share_server.shares import Shares
 from curve_py.errors import FencedError, UnavailableError
 from curve_py.proto import agent_pb2
 from curve_py.proto import share_pb2 as pb
+from curve_py.supervisor import first_of
 
 pytestmark = pytest.mark.virtual_time
 
