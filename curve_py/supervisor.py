@@ -33,7 +33,7 @@ class _Restarts:
     """Logs the failures of one loop, and chooses the pause after each."""
 
     def __init__(self, loop: object) -> None:
-        self._name = getattr(getattr(loop, "func", loop), "__qualname__", "")
+        self._name = _name_of(loop)
         self._backoff = Backoff(_RESTART_SECONDS, _RESTART_SECONDS_MAX)
         self._failed_at = clock.monotonic()
 
@@ -48,6 +48,11 @@ class _Restarts:
             self._backoff.reset()
         self._failed_at = clock.monotonic()
         return self._backoff.next_seconds()
+
+
+def _name_of(work: object) -> str:
+    """Of a function, a `partial` or a coroutine."""
+    return getattr(getattr(work, "func", work), "__qualname__", "")
 
 
 def _log_failure(message: str, error: BaseException, **extra: str) -> None:
@@ -102,7 +107,7 @@ def start(work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
 
     def report(task: asyncio.Task[None]) -> None:
         if not task.cancelled() and (error := task.exception()):
-            _log_failure("background work failed", error, work=work.__qualname__)
+            _log_failure("background work failed", error, work=_name_of(work))
 
     task = asyncio.create_task(work)
     task.add_done_callback(report)

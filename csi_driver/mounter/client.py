@@ -10,29 +10,31 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import json
+import inspect
 import os
+import pickle
 import socket
 import sys
-from collections.abc import Sequence
-from dataclasses import asdict
+from collections.abc import Callable, Coroutine
 from itertools import count
-from typing import Any, Self
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 import grpc
 
 from csi_driver.failures import CsiError
+from csi_driver.mounter import commands, luks, nfs, nvme
 from csi_driver.mounter.mount_table import Mount, mounts_at, parse_mount_table
-from csi_driver.mounter.nvme_table import Controller, Subsystem
+from csi_driver.mounter.nvme_table import read_subsystems
+from csi_driver.mounter.process import LENGTH
+from csi_driver.mounter.programs import CHECK_SECONDS, LONG_SECONDS, QUICK_SECONDS
 from curve_py import supervisor
-from curve_py.luks.mappings import Mapping
-from curve_py.luks.passphrase import Passphrase
+from curve_py.linux import read_ahead
+from curve_py.luks.mappings import find_mappings
 
-QUICK_SECONDS = 30.0
-_LONG_SECONDS = 600.0  # mkfs and growing of large file systems; the caller is gone by then
-_CHECK_SECONDS = 24 * 3600.0  # one that is killed amid repairs would begin anew, for ever
-_TRIM_SECONDS = 60.0  # of one part; the volume is held meanwhile
-_LINE_BYTES_MAX = 16 << 20  # the mount table of a busy node
+_LOOK_SECONDS = 10.0
+_ANSWER_SECONDS = 5.0  # for a command to report that its program has run out of time
+_Parameters = ParamSpec("_Parameters")
+_Result = TypeVar("_Result")
 # What the commands do, for the events of a Pod.
 _DOING = {
     "reading": "probe format_bytes growth_bytes",
@@ -73,10 +75,32 @@ class MountError(CsiError):
         self.kind = kind
 
 
-def _doing(command: str, arguments: dict[str, Any]) -> str:
-    verbs = (verb for verb, commands in _DOING.items() if command in commands.split())
+def _doing(command: Callable[..., Any], arguments: dict[str, Any]) -> str:
+    verbs = (verb for verb, names in _DOING.items() if command.__name__ in names.split())
     place = next(filter(None, map(arguments.get, ("device", "target", "path"))), "the volume")
     return f"{next(verbs, 'waiting for the kernel to answer about')} {place}"
+
+
+def remote(
+    command: Callable[_Parameters, _Result], wait_seconds: float | None = None
+) -> Callable[Concatenate[Mounter, _Parameters], Coroutine[Any, Any, _Result]]:
+    """A method that runs `command` in the helper, and raises MountError if it fails.
+
+    By default it waits a little longer than the `seconds` of the command, if that has them.
+    """
+    signature = inspect.signature(command)
+
+    async def method(
+        mounter: Mounter, /, *values: _Parameters.args, **named: _Parameters.kwargs
+    ) -> _Result:
+        bound = signature.bind(*values, **named)
+        bound.apply_defaults()
+        seconds = bound.arguments.get("seconds")
+        wait = wait_seconds or (QUICK_SECONDS if seconds is None else seconds + _ANSWER_SECONDS)
+        result: _Result = await mounter._call(command, wait, **bound.arguments)
+        return result
+
+    return method
 
 
 class Mounter:
@@ -92,7 +116,7 @@ class Mounter:
         self._writer = writer
         self._numbers = count(1)
         self._waiting: dict[int, asyncio.Future[Any]] = {}
-        self._hanging: dict[int, str] = {}  # commands that nobody waits for any more
+        self._hanging: dict[int, object] = {}  # commands that nobody waits for any more
         self.ended = asyncio.Event()
         self._receiving = supervisor.start(self._receive(reader))
 
@@ -113,13 +137,14 @@ class Mounter:
                 # From a container, cryptsetup would wait for the host's udev for ever.
                 env={**os.environ, "PYTHONSAFEPATH": "1", "DM_DISABLE_UDEV": "1"},
             )
-        reader, writer = await asyncio.open_connection(sock=ours, limit=_LINE_BYTES_MAX)
+        reader, writer = await asyncio.open_connection(sock=ours)
         return cls(process, reader, writer)
 
     async def _receive(self, reader: asyncio.StreamReader) -> None:
         try:
-            while line := await reader.readline():
-                answer = json.loads(line)
+            while True:
+                (size,) = LENGTH.unpack(await reader.readexactly(LENGTH.size))
+                answer = pickle.loads(await reader.readexactly(size))
                 self._hanging.pop(answer["id"], None)
                 future = self._waiting.pop(answer["id"], None)
                 if future is None or future.done():
@@ -129,7 +154,7 @@ class Mounter:
                     future.set_exception(MountError(error["kind"], error["message"]))
                 else:
                     future.set_result(answer["result"])
-        except (OSError, ValueError):
+        except (OSError, EOFError):
             pass
         finally:
             self.ended.set()
@@ -137,22 +162,21 @@ class Mounter:
                 if not future.done():
                     future.set_exception(MountError("ended", "The mount helper has ended."))
 
-    async def _call(self, command: str, wait: float = QUICK_SECONDS, /, **arguments: Any) -> Any:
+    async def _call(self, command: Callable[..., Any], wait: float, /, **arguments: Any) -> Any:
         if self.ended.is_set():
             raise MountError("ended", "The mount helper has ended.")
-        text = json.dumps([command, arguments])
-        if text in self._hanging.values():  # or each retry would hang one more thread
+        if (command, arguments) in self._hanging.values():  # each retry would hang one more thread
             raise MountError("timeout", f"The node is still {_doing(command, arguments)}.")
         number = next(self._numbers)
         future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
         self._waiting[number] = future
         request = {"id": number, "command": command, "arguments": arguments}
-        self._writer.write(json.dumps(request).encode() + b"\n")
+        self._writer.write(pickle.dumps(request))
         try:
             async with asyncio.timeout(wait):  # wait_for can swallow a cancellation before 3.12
                 return await future
         except TimeoutError:
-            self._hanging[number] = text
+            self._hanging[number] = command, arguments
             message = f"The node is still {_doing(command, arguments)} after {wait:g} s."
             raise MountError("timeout", message) from None
         finally:
@@ -169,227 +193,53 @@ class Mounter:
             self._process.kill()
         await self._receiving
 
-    # --- The commands, typed --------------------------------------------------------------------
-
-    async def probe(self, device: str) -> str:
-        """Type of what is on it; empty for nothing, and for half of a file system."""
-        found: str = await self._call("probe", device=device, seconds=QUICK_SECONDS)
-        return found
-
-    async def make_file_system(
-        self, device: str, kind: str, uuid: str, options: Sequence[str] = ()
-    ) -> None:
-        await self._call(
-            "make_file_system",
-            _LONG_SECONDS + 5,
-            device=device,
-            kind=kind,
-            uuid=uuid,
-            options=list(options),
-            seconds=_LONG_SECONDS,
-        )
-
-    async def format_bytes(self, device: str, kind: str, options: Sequence[str] = ()) -> int:
-        found: int = await self._call(
-            "format_bytes", device=device, kind=kind, options=list(options), seconds=QUICK_SECONDS
-        )
-        return found
-
-    async def allocate_log(self, device: str, kind: str) -> None:
-        await self._call(
-            "allocate_log",
-            _LONG_SECONDS,
-            device=device,
-            kind=kind,
-            seconds=QUICK_SECONDS,
-        )
-
-    async def check(self, device: str, kind: str) -> None:
-        await self._call(
-            "check", _CHECK_SECONDS + 5, device=device, kind=kind, seconds=_CHECK_SECONDS
-        )
-
-    async def check_unclaimed(self, device: str) -> None:
-        await self._call("check_unclaimed", device=device)
-
-    async def thaw_unmounted(self, device: str, kind: str) -> bool:
-        return bool(await self._call("thaw_unmounted", _LONG_SECONDS, device=device, kind=kind))
-
-    async def mount(self, source: str, target: str, kind: str, options: list[str]) -> None:
-        await self._call(
-            "mount",
-            _LONG_SECONDS,  # a journal may have to be replayed
-            source=source,
-            target=target,
-            kind=kind,
-            options=options,
-            seconds=_LONG_SECONDS - 5,
-        )
-
-    async def bind(self, source: str, target: str, *, read_only: bool) -> None:
-        await self._call(
-            "bind",
-            source=source,
-            target=target,
-            read_only=read_only,
-            seconds=QUICK_SECONDS / 2 - 1,
-        )
-
-    async def bound_read_only(self, target: str) -> bool | None:
-        """What `bind` was asked for at `target`; None if there is no note of it."""
-        found: bool | None = await self._call("bound_read_only", target=target)
-        return found
-
     async def unmount(
-        self, target: str, *, lazily: bool = False, seconds: float = _LONG_SECONDS
+        self, target: str, *, lazily: bool = False, seconds: float = LONG_SECONDS
     ) -> None:
-        await self._call("unmount", seconds, target=target, lazily=lazily)
-
-    async def mount_nfs(self, source: str, target: str, options: list[str], seconds: float) -> None:
-        await self._call(
-            "mount_nfs", seconds + 5, source=source, target=target, options=options, seconds=seconds
-        )
-
-    async def ask_nfs_server(self, target: str, seconds: float) -> None:
-        """One statfs. Raises MountError: "timeout" without an answer, "failed" for a refusal."""
-        await self._call("ask_nfs_server", seconds + 5, target=target, seconds=seconds)
-
-    async def sync(self, target: str, seconds: float) -> None:
-        await self._call("sync", seconds + 5, target=target, seconds=seconds)
-
-    async def check_nvme_initiator(self) -> None:
-        await self._call("check_nvme_initiator")
-
-    async def nvme_subsystems(self, nqn: str = "") -> list[Subsystem]:
-        """All that are connected over TCP, or the one named `nqn`."""
-        return [Subsystem.from_json(each) for each in await self._call("nvme_subsystems", nqn=nqn)]
-
-    async def nvme_connect(self, nqn: str, ip: str, port: int, host_nqn: str, host_id: str) -> None:
-        await self._call(
-            "nvme_connect",
-            nqn=nqn,
-            ip=ip,
-            port=port,
-            host_nqn=host_nqn,
-            host_id=host_id,
-            seconds=QUICK_SECONDS / 2,
-        )
-
-    async def nvme_disconnect(self, controller: Controller) -> None:
-        await self._call("nvme_disconnect", name=controller.name, host_nqn=controller.host_nqn)
-
-    async def nvme_rescan(self, controller: Controller) -> None:
-        await self._call("nvme_rescan", name=controller.name, host_nqn=controller.host_nqn)
-
-    async def luks_mappings(self, uuid: str = "") -> list[Mapping]:
-        """Those of one volume, or of all."""
-        return [Mapping(**each) for each in await self._call("luks_mappings", uuid=uuid)]
-
-    async def luks_open(
-        self, device: str, uuid: str, passphrase: Passphrase, *, is_new: bool, read_only: bool
-    ) -> None:
-        await self._call(
-            "luks_open",
-            _LONG_SECONDS,
-            device=device,
-            uuid=uuid,
-            passphrase=passphrase.given.decode(),
-            is_new=is_new,
-            read_only=read_only,
-        )
-
-    async def luks_grow(self, device: str, uuid: str, passphrase: Passphrase | None) -> None:
-        text = passphrase.given.decode() if passphrase else ""
-        await self._call("luks_grow", _LONG_SECONDS, device=device, uuid=uuid, passphrase=text)
-
-    async def luks_close(self, mapping: Mapping, *, deferred: bool) -> None:
-        await self._call("luks_close", _LONG_SECONDS, mapping=asdict(mapping), deferred=deferred)
-
-    async def growth_bytes(self, device: str, kind: str, target: str) -> int:
-        found: int = await self._call(
-            "growth_bytes", device=device, kind=kind, target=target, seconds=QUICK_SECONDS
-        )
-        return found
-
-    async def grow(self, device: str, kind: str, target: str) -> None:
-        await self._call(
-            "grow",
-            _LONG_SECONDS + 5,
-            device=device,
-            kind=kind,
-            target=target,
-            seconds=_LONG_SECONDS,
-        )
-
-    async def grow_unmounted(self, device: str) -> bool:
-        """ext4, where it could not when it is mounted. Whether it did."""
-        done: bool = await self._call(
-            "grow_unmounted", _CHECK_SECONDS, device=device, seconds=_CHECK_SECONDS / 4
-        )
-        return done
-
-    async def may_grow_ext4(self) -> bool:
-        found: bool = await self._call("may_grow_ext4")
-        return found
-
-    async def trim(self, target: str, offset: int, length: int | None) -> int:
-        done: int = await self._call(
-            "trim",
-            _TRIM_SECONDS + 5,
-            target=target,
-            offset=offset,
-            length=length,
-            seconds=_TRIM_SECONDS,
-        )
-        return done
-
-    async def trim_step(self, target: str, kind: str) -> int:
-        found: int = await self._call(
-            "trim_step", target=target, kind=kind, seconds=QUICK_SECONDS / 2
-        )
-        return found
-
-    async def usage(self, target: str) -> dict[str, int]:
-        found: dict[str, int] = await self._call("usage", 10.0, target=target)
-        return found
-
-    async def look(self, path: str, *, follow: bool = True) -> tuple[str, tuple[int, int], int]:
-        """Kind, device number and size of what is at a path; `follow`: where a link leads."""
-        found = await self._call("look", 10.0, path=path, follow=follow)
-        return found["kind"], (found["device"][0], found["device"][1]), found["size_bytes"]
-
-    async def try_reading(self, device: str) -> None:
-        await self._call("try_reading", 10.0, device=device)
-
-    async def canonical(self, path: str) -> str:
-        found: str = await self._call("canonical", path=path)
-        return found
-
-    async def make_directory(self, path: str) -> None:
-        await self._call("make_directory", path=path)
-
-    async def renew_directory(self, path: str) -> None:
-        """Ends copies of what was mounted there, in mount namespaces of others."""
-        await self._call("renew_directory", path=path)
-
-    async def make_read_only(self, target: str) -> None:
-        """A bind mount that was to be."""
-        await self._call("make_read_only", target=target, seconds=QUICK_SECONDS / 2)
-
-    async def make_file(self, path: str) -> None:
-        await self._call("make_file", path=path)
-
-    async def remove(self, path: str) -> None:
-        await self._call("remove", path=path)
+        await self._call(commands.unmount, seconds, target=target, lazily=lazily)
 
     async def mounts(self, target: str | None = None) -> list[Mount]:
         """All, or those at `target`; the lowest first."""
-        found = parse_mount_table(await self._call("mount_lines", mentioning=target or ""))
+        found = parse_mount_table(await self._mount_lines(target or ""))
         return found if target is None else mounts_at(found, target)
 
-    async def set_read_ahead(self, device: str, size_bytes: int) -> None:
-        await self._call("set_read_ahead", device=device, size_bytes=size_bytes)
-
-    async def backing_file(self, device: tuple[int, int]) -> str:
-        found: str = await self._call("backing_file", major=device[0], minor=device[1])
-        return found
+    probe = remote(commands.probe, QUICK_SECONDS)
+    make_file_system = remote(commands.make_file_system)
+    format_bytes = remote(commands.format_bytes)
+    allocate_log = remote(commands.allocate_log, LONG_SECONDS)
+    check = remote(commands.check)
+    check_unclaimed = remote(commands.check_unclaimed)
+    thaw_unmounted = remote(commands.thaw_unmounted, LONG_SECONDS)
+    mount = remote(commands.mount)
+    bind = remote(commands.bind, QUICK_SECONDS)
+    bound_read_only = remote(commands.bound_read_only)
+    make_read_only = remote(commands.make_read_only)
+    sync = remote(commands.sync)
+    growth_bytes = remote(commands.growth_bytes)
+    grow = remote(commands.grow)
+    grow_unmounted = remote(commands.grow_unmounted, CHECK_SECONDS)
+    may_grow_ext4 = remote(commands.may_grow_ext4)
+    trim = remote(commands.trim)
+    trim_step = remote(commands.trim_step)
+    usage = remote(commands.usage, _LOOK_SECONDS)
+    look = remote(commands.look, _LOOK_SECONDS)
+    try_reading = remote(commands.try_reading, _LOOK_SECONDS)
+    canonical = remote(commands.canonical)
+    make_directory = remote(commands.make_directory)
+    renew_directory = remote(commands.renew_directory)
+    make_file = remote(commands.make_file)
+    remove = remote(commands.remove)
+    _mount_lines = remote(commands.mount_lines)
+    backing_file = remote(commands.backing_file)
+    set_read_ahead = remote(read_ahead.set_read_ahead)
+    mount_nfs = remote(nfs.mount_nfs)
+    ask_nfs_server = remote(nfs.ask_nfs_server)
+    check_nvme_initiator = remote(nvme.check_nvme_initiator)
+    nvme_connect = remote(nvme.nvme_connect, QUICK_SECONDS)
+    nvme_disconnect = remote(nvme.nvme_disconnect)
+    nvme_rescan = remote(nvme.nvme_rescan)
+    luks_open = remote(luks.luks_open, LONG_SECONDS)
+    luks_grow = remote(luks.luks_grow, LONG_SECONDS)
+    luks_close = remote(luks.luks_close, LONG_SECONDS)
+    luks_mappings = remote(find_mappings)
+    nvme_subsystems = remote(read_subsystems)

@@ -15,16 +15,21 @@ import os
 import re
 import stat
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import Any
 
-from csi_driver.mounter import ext4, luks, mount_options, nfs, nvme, thawing, xfs
+from csi_driver.mounter import ext4, mount_options, thawing, xfs
 from csi_driver.mounter.mount_table import lines_mentioning, parse_mount_table
-from csi_driver.mounter.programs import CommandError, run, summary
+from csi_driver.mounter.programs import (
+    CHECK_SECONDS,
+    LONG_SECONDS,
+    QUICK_SECONDS,
+    CommandError,
+    run,
+    summary,
+)
 from curve_py.linux import kernel_ublk
 from curve_py.linux.device_users import describe_users
-from curve_py.linux.read_ahead import set_read_ahead
 from curve_py.luks.mappings import is_mapping
 from curve_py.types import BLOCK_BYTES, SECTOR_BYTES
 
@@ -34,10 +39,11 @@ _OPEN_TREE, _OPEN_TREE_CLONE, _AT_FDCWD = 428, 1, -100
 _BOUND_ATTRIBUTE = "trusted.curve.bound"
 _EDGE_BYTES = 1 << 20
 _TRIM_BYTES = 4 << 30
+_TRIM_SECONDS = 60.0  # of one part; the volume is held meanwhile
 _BUSY_TRIES, _BUSY_PAUSE_SECONDS = 20, 0.05
 
 
-def probe(device: str, seconds: float) -> str:
+def probe(device: str, seconds: float = QUICK_SECONDS) -> str:
     """The type of what is on it; empty for nothing. Raises when that cannot be told.
 
     Nothing is also what a mkfs leaves that was cut off, and nobody can mount: mkfs.ext4 writes the
@@ -75,7 +81,9 @@ def _read_edges(device: str) -> None:
         raise CommandError("failed", f"{device} cannot be read: {error.strerror}.") from None
 
 
-def make_file_system(device: str, kind: str, uuid: str, options: list[str], seconds: float) -> None:
+def make_file_system(
+    device: str, kind: str, uuid: str, options: Sequence[str] = (), seconds: float = LONG_SECONDS
+) -> None:
     """Of whatever an earlier attempt has left nothing stays. Raises "refused" where anything is
     that may have been used: the metaservers can have forgotten it (docs/guides/recovery.md).
     """
@@ -84,7 +92,7 @@ def make_file_system(device: str, kind: str, uuid: str, options: list[str], seco
     if not is_mapping(device):  # where discarded sectors would read as random bytes
         run(["blkdiscard", device], seconds)
     try:
-        (xfs.make if kind == "xfs" else ext4.make)(device, uuid, options, seconds)
+        (xfs.make if kind == "xfs" else ext4.make)(device, uuid, [*options], seconds)
     except CommandError as error:
         if not options or error.kind != "failed":
             raise
@@ -95,12 +103,14 @@ def make_file_system(device: str, kind: str, uuid: str, options: list[str], seco
         ) from None
 
 
-def format_bytes(device: str, kind: str, options: list[str], seconds: float) -> int:
+def format_bytes(
+    device: str, kind: str, options: Sequence[str], seconds: float = QUICK_SECONDS
+) -> int:
     """At most how much `make_file_system` and `allocate_log` allocate in the pool."""
-    return (xfs.format_bytes if kind == "xfs" else ext4.format_bytes)(device, options, seconds)
+    return (xfs.format_bytes if kind == "xfs" else ext4.format_bytes)(device, [*options], seconds)
 
 
-def allocate_log(device: str, kind: str, seconds: float) -> None:
+def allocate_log(device: str, kind: str, seconds: float = QUICK_SECONDS) -> None:
     """Every block of the volume that the file system's log is in, by writing a sector of each as it
     is. When others have filled the pool, a file system whose log finds no space stops, also for
     those who only overwrite.
@@ -129,7 +139,7 @@ def _log_offsets(device: str, kind: str, seconds: float) -> list[int]:
     return sorted({block * size // BLOCK_BYTES * BLOCK_BYTES for block in blocks})
 
 
-def check(device: str, kind: str, seconds: float) -> None:
+def check(device: str, kind: str, seconds: float = CHECK_SECONDS) -> None:
     """Before it is mounted for writing. xfs replays its log when it is mounted, and checks then.
     Raises "refused" for one that is damaged or in use.
     """
@@ -167,12 +177,14 @@ def _claimed(device: str, flags: int) -> int:
         raise CommandError("failed", f"{device} cannot be opened: {error.strerror}.") from None
 
 
-def grow_unmounted(device: str, seconds: float) -> bool:
+def grow_unmounted(device: str, seconds: float = CHECK_SECONDS / 4) -> bool:
     """Grows an ext4 where this process could not grow it mounted, and returns whether it did."""
     return not may_grow_ext4() and ext4.grow_unmounted(device, seconds)
 
 
-def mount(source: str, target: str, kind: str, options: list[str], seconds: float) -> None:
+def mount(
+    source: str, target: str, kind: str, options: list[str], seconds: float = LONG_SECONDS - 5
+) -> None:
     """Raises CommandError "refused" for options that the kernel does not take, among others."""
     chosen = ["-o", ",".join(options)] if options else []
     try:
@@ -197,7 +209,7 @@ def _why_not_mounted(source: str, kind: str, flags: list[str], error: CommandErr
     return f"{said} Its options were {names}." if options else said
 
 
-def bind(source: str, target: str, read_only: bool, seconds: float) -> None:
+def bind(source: str, target: str, read_only: bool, seconds: float = QUICK_SECONDS / 2 - 1) -> None:
     """Notes `read_only` on the target first, for `bound_read_only`."""
     with contextlib.suppress(OSError):  # the node's file system may have no extended attributes
         os.setxattr(target, _BOUND_ATTRIBUTE, b"ro" if read_only else b"rw", follow_symlinks=False)
@@ -232,7 +244,7 @@ def bound_read_only(target: str) -> bool | None:
         os.close(copy)
 
 
-def make_read_only(target: str, seconds: float) -> None:
+def make_read_only(target: str, seconds: float = QUICK_SECONDS / 2) -> None:
     run(["mount", "-o", "remount,bind,ro", target], seconds)
 
 
@@ -252,7 +264,7 @@ def unmount(target: str, lazily: bool) -> None:
     raise CommandError(kind, f"{target} cannot be unmounted: {os.strerror(number)}.")
 
 
-def grow(device: str, kind: str, target: str, seconds: float) -> None:
+def grow(device: str, kind: str, target: str, seconds: float = LONG_SECONDS) -> None:
     """Grows a mounted file system to the size of its device, if it is smaller."""
     if kind == "xfs":
         xfs.grow_mounted(device, target, seconds)
@@ -260,7 +272,7 @@ def grow(device: str, kind: str, target: str, seconds: float) -> None:
         ext4.grow_mounted(device, seconds)
 
 
-def growth_bytes(device: str, kind: str, target: str, seconds: float) -> int:
+def growth_bytes(device: str, kind: str, target: str, seconds: float = QUICK_SECONDS) -> int:
     """At most how much `grow` or `grow_unmounted` allocates in the pool."""
     if kind == "xfs":
         return xfs.growth_bytes(device, target, seconds)
@@ -272,7 +284,7 @@ def may_grow_ext4() -> bool:
     return ext4.may_grow_mounted()
 
 
-def trim(target: str, offset: int, length: int | None, seconds: float) -> int:
+def trim(target: str, offset: int, length: int | None, seconds: float = _TRIM_SECONDS) -> int:
     """Bytes that were given back, of that part of the file system; `length` None: to its end."""
     part = ["--offset", str(offset)]
     part += [] if length is None else ["--length", str(length)]
@@ -286,7 +298,7 @@ def sync(target: str, seconds: float) -> None:
     run(["sync", "--file-system", target], seconds)
 
 
-def trim_step(target: str, kind: str, seconds: float) -> int:
+def trim_step(target: str, kind: str, seconds: float = QUICK_SECONDS / 2) -> int:
     """Bytes of a part that `trim` does at a time.
 
     xfs gives back a free extent as a whole for every part that it reaches into, but none is in two
@@ -315,25 +327,25 @@ def usage(target: str) -> dict[str, int]:
     }
 
 
-def look(path: str, follow: bool) -> dict[str, Any]:
-    """What is at a path: {"kind": "missing" | "directory" | "file" | "device" | "link" | "other",
-    "device", "size_bytes"}; `follow`: where a link leads.
+def look(path: str, follow: bool = True) -> tuple[str, tuple[int, int], int]:
+    """The kind, device number and size of what is at a path; `follow`: where a link leads. The kind
+    is "missing", "directory", "file", "device", "link" or "other".
 
     Raises CommandError "dead" for the remains of a mount whose device is gone.
     """
     try:
         found = os.stat(path, follow_symlinks=follow)
-        device = [os.major(found.st_rdev), os.minor(found.st_rdev)]
+        device = os.major(found.st_rdev), os.minor(found.st_rdev)
         size = found.st_size
         if stat.S_ISBLK(found.st_mode):
             with open(path, "rb", buffering=0) as file:
                 size = file.seek(0, os.SEEK_END)
     except (FileNotFoundError, NotADirectoryError):
-        return {"kind": "missing", "device": [0, 0], "size_bytes": 0}
+        return "missing", (0, 0), 0
     except OSError as error:
         raise _of_os_error(path, error) from None
     kind = next((name for is_kind, name in _KINDS if is_kind(found.st_mode)), "other")
-    return {"kind": kind, "device": device, "size_bytes": size}
+    return kind, device, size
 
 
 def try_reading(device: str) -> None:
@@ -448,9 +460,9 @@ def mount_lines(mentioning: str = "") -> str:
     return lines_mentioning(table, mentioning)
 
 
-def backing_file(major: int, minor: int) -> str:
+def backing_file(number: tuple[int, int]) -> str:
     """What a loop, nbd, ublk, NVMe or dm-crypt device says it is a device of; empty for others."""
-    entry = os.path.realpath(f"/sys/dev/block/{major}:{minor}")
+    entry = os.path.realpath(f"/sys/dev/block/{number[0]}:{number[1]}")
     if ublk := re.search(r"/ublkb(\d+)$", entry):
         try:
             info = kernel_ublk.info(int(ublk[1]))
@@ -462,53 +474,5 @@ def backing_file(major: int, minor: int) -> str:
         return info.mark if info else ""
     for name in ("loop/backing_file", "backend", "wwid", "dm/name"):
         with contextlib.suppress(OSError):
-            return Path(f"/sys/dev/block/{major}:{minor}/{name}").read_text().strip()
+            return Path(entry, name).read_text().strip()
     return ""
-
-
-COMMANDS: dict[str, Callable[..., Any]] = {
-    each.__name__: each
-    for each in (
-        probe,
-        make_file_system,
-        format_bytes,
-        allocate_log,
-        check,
-        check_unclaimed,
-        thaw_unmounted,
-        mount,
-        bind,
-        bound_read_only,
-        unmount,
-        grow,
-        grow_unmounted,
-        growth_bytes,
-        may_grow_ext4,
-        trim,
-        trim_step,
-        usage,
-        look,
-        try_reading,
-        canonical,
-        make_directory,
-        renew_directory,
-        make_read_only,
-        make_file,
-        remove,
-        mount_lines,
-        backing_file,
-        set_read_ahead,
-        luks.luks_mappings,
-        luks.luks_open,
-        luks.luks_grow,
-        luks.luks_close,
-        nfs.mount_nfs,
-        nfs.ask_nfs_server,
-        sync,
-        nvme.check_nvme_initiator,
-        nvme.nvme_subsystems,
-        nvme.nvme_connect,
-        nvme.nvme_disconnect,
-        nvme.nvme_rescan,
-    )
-}

@@ -1,15 +1,12 @@
 """The mount helper's commands for encrypted volumes, which curve_py/luks carries out.
 
-A passphrase arrives on the helper's private socket, and is empty if there is none. Every call
-blocks; any thread.
+A passphrase arrives on the helper's private socket. Every call blocks; any thread.
 """
 
 from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
-from dataclasses import asdict
-from typing import Any
 
 from csi_driver.mounter.programs import CommandError
 from curve_py.errors import CurveError, ErrorKind
@@ -33,22 +30,19 @@ def _as_command() -> Iterator[None]:
         raise CommandError(_KINDS.get(error.kind, "failed"), str(error)) from None
 
 
-def luks_mappings(uuid: str) -> list[dict[str, Any]]:
-    return [asdict(each) for each in mappings.find_mappings(uuid)]
-
-
-def luks_open(device: str, uuid: str, passphrase: str, is_new: bool, read_only: bool) -> None:
+def luks_open(
+    device: str, uuid: str, passphrase: Passphrase, is_new: bool, read_only: bool
+) -> None:
     with _as_command():
         mappings.check_host()
-        key = Passphrase(passphrase.encode())
-        mappings.open_mapping(device, uuid, key, is_new=is_new, read_only=read_only)
+        mappings.open_mapping(device, uuid, passphrase, is_new=is_new, read_only=read_only)
 
 
-def luks_grow(device: str, uuid: str, passphrase: str) -> None:
+def luks_grow(device: str, uuid: str, passphrase: Passphrase | None) -> None:
     with _as_command():
-        mappings.grow_mapping(device, uuid, Passphrase(passphrase.encode()) if passphrase else None)
+        mappings.grow_mapping(device, uuid, passphrase)
 
 
-def luks_close(mapping: dict[str, Any], deferred: bool) -> None:
+def luks_close(mapping: mappings.Mapping, deferred: bool) -> None:
     with _as_command():
-        mappings.close_mapping(mappings.Mapping(**mapping), deferred=deferred)
+        mappings.close_mapping(mapping, deferred=deferred)

@@ -11,13 +11,11 @@ import contextlib
 import errno
 import os
 import shutil
-from dataclasses import asdict
 from functools import partial
 from pathlib import Path
-from typing import Any
 
-from csi_driver.mounter.nvme_table import read_subsystems
-from csi_driver.mounter.programs import CommandError, run
+from csi_driver.mounter.nvme_table import Controller
+from csi_driver.mounter.programs import QUICK_SECONDS, CommandError, run
 from curve_py.linux.distribution import install_remedy
 from curve_py.nvme import RECONNECT_OPTIONS
 
@@ -48,40 +46,38 @@ def check_nvme_initiator(modules: Path = _MODULES) -> None:
         )
 
 
-def nvme_subsystems(nqn: str) -> list[dict[str, Any]]:
-    return [asdict(each) for each in read_subsystems(nqn)]
-
-
-def nvme_connect(nqn: str, ip: str, port: int, host_nqn: str, host_id: str, seconds: float) -> None:
+def nvme_connect(nqn: str, ip: str, port: int, host_nqn: str, host_id: str) -> None:
     """Adds one path. The kernel then reconnects it until the gateway refuses the host."""
     target = ["--transport=tcp", f"--traddr={ip}", f"--trsvcid={port}", f"--nqn={nqn}"]
     host = [f"--hostnqn={host_nqn}", f"--hostid={host_id}"]
     options = [*RECONNECT_OPTIONS, "--hdr-digest", "--data-digest"]
-    run(["nvme", "connect", *target, *host, *options], seconds)
+    run(["nvme", "connect", *target, *host, *options], QUICK_SECONDS / 2)
 
 
-def nvme_disconnect(name: str, host_nqn: str) -> None:
+def nvme_disconnect(controller: Controller) -> None:
     """Removes one path. With the last one, the kernel fails waiting I/O and removes the device."""
-    _trigger(name, host_nqn, "delete_controller")
+    _trigger(controller, "delete_controller")
 
 
-def nvme_rescan(name: str, host_nqn: str) -> None:
+def nvme_rescan(controller: Controller) -> None:
     """Makes the kernel read the namespace's size again, in the background."""
-    _trigger(name, host_nqn, "rescan_controller")
+    _trigger(controller, "rescan_controller")
 
 
-def _trigger(name: str, host_nqn: str, attribute: str) -> None:
+def _trigger(controller: Controller, attribute: str) -> None:
     try:
         with contextlib.ExitStack() as stack:
-            directory = os.open(_CONTROLLERS / name, os.O_DIRECTORY | os.O_CLOEXEC)
+            directory = os.open(_CONTROLLERS / controller.name, os.O_DIRECTORY | os.O_CLOEXEC)
             stack.callback(os.close, directory)
             opener = partial(os.open, dir_fd=directory)
-            if stack.enter_context(open("hostnqn", opener=opener)).read().strip() == host_nqn:
+            if (
+                stack.enter_context(open("hostnqn", opener=opener)).read().strip()
+                == controller.host_nqn
+            ):
                 file = opener(attribute, os.O_WRONLY | os.O_CLOEXEC)
                 stack.callback(os.close, file)
                 os.write(file, b"1")
     except OSError as error:
         if error.errno not in (errno.ENOENT, errno.ENODEV):  # the controller has gone already
-            raise CommandError(
-                "failed", f"{_CONTROLLERS / name / attribute} cannot be written: {error.strerror}."
-            ) from None
+            path = _CONTROLLERS / controller.name / attribute
+            raise CommandError("failed", f"{path} cannot be written: {error.strerror}.") from None

@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 SUBSYSTEMS = Path("/sys/class/nvme-subsystem")
 _SYSFS_SECTOR_BYTES = 512
@@ -53,11 +52,6 @@ class Subsystem:
     nqn: str
     controllers: tuple[Controller, ...]
     disks: tuple[Disk, ...]
-
-    @classmethod
-    def from_json(cls, fields: dict[str, Any]) -> Subsystem:
-        controllers = tuple(Controller(**each) for each in fields["controllers"])
-        return cls(fields["nqn"], controllers, tuple(Disk(**each) for each in fields["disks"]))
 
 
 def read_subsystems(nqn: str = "", root: Path = SUBSYSTEMS) -> list[Subsystem]:

@@ -14,6 +14,10 @@ from collections.abc import Mapping
 
 _OUTPUT_MAX = 400
 
+QUICK_SECONDS = 30.0
+LONG_SECONDS = 600.0  # mkfs, growing, and the replay of a journal; the caller is gone by then
+CHECK_SECONDS = 24 * 3600.0  # one that is killed amid repairs would begin anew, for ever
+
 
 class CommandError(Exception):
     """A command failed. `kind` is failed, busy, missing, dead, timeout, occupied (something else is

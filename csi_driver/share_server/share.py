@@ -216,14 +216,14 @@ class Share:
         admitted = [*share.read_write, *share.read_only]
         text = configuration(share, paths, parts.settings, version)
         records = await self._unbroken(
-            self._helper.prepare_volume(paths, admitted, taken.dead_addresses)
+            self._helper.prepare_volume(paths, admitted, [*taken.dead_addresses])
         )
         _log.info("starting Ganesha", extra={"share": share.name, "may_reclaim": len(records)})
         corrected = await self._unbroken(
             self._helper.start_ganesha(
                 paths,
                 parts.ganesha,
-                share,
+                share.name,
                 device,
                 taken.generation,
                 text,

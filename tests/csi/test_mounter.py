@@ -210,7 +210,7 @@ async def test_ext4_grows_without_a_privilege_when_it_is_not_mounted(
 async def test_programs_have_a_deadline(mounter: Mounter, tmp_path: Path) -> None:
     (tmp_path / "disk").write_bytes(bytes(4096))
     with pytest.raises(MountError, match="blkid") as late:
-        await mounter._call("probe", device=str(tmp_path / "disk"), seconds=0.0)
+        await mounter.probe(str(tmp_path / "disk"), seconds=0.0)
     assert late.value.kind == "timeout"
 
 
@@ -220,9 +220,9 @@ async def test_what_hangs_is_not_asked_again(mounter: Mounter, tmp_path: Path) -
     os.mkfifo(fifo)
     command = mounter._call
     with pytest.raises(MountError, match=r"still reading .*fifo after 0.2 s"):
-        await command("probe", 0.2, device=str(fifo), seconds=30.0)
+        await command(commands.probe, 0.2, device=str(fifo), seconds=30.0)
     with pytest.raises(MountError, match=r"still reading .*fifo.$"):
-        await command("probe", 0.2, device=str(fifo), seconds=30.0)
+        await command(commands.probe, 0.2, device=str(fifo), seconds=30.0)
     await mounter.make_file(str(tmp_path / "other"))
     writer = -1
     while writer < 0:
@@ -232,7 +232,7 @@ async def test_what_hangs_is_not_asked_again(mounter: Mounter, tmp_path: Path) -
         if mounter._hanging:
             await asyncio.sleep(0.01)
     with pytest.raises(MountError, match="cannot be read"):
-        await command("probe", 5.0, device=str(fifo), seconds=5.0)
+        await command(commands.probe, 5.0, device=str(fifo), seconds=5.0)
     os.close(writer)
 
 

@@ -36,15 +36,14 @@ class Project(NamedTuple):
     inodes_max: int = 0
 
 
-def create_directories(home: str, names: list[tuple[int, str]]) -> list[tuple[int, str]]:
+def create_directories(paths: SharePaths, names: dict[int, str]) -> dict[int, str]:
     """Creates or adopts each directory, given by id and name. Returns the failures, with reasons.
 
     An existing directory is adopted with its files, owner and mode: it was kept when an earlier
     claim of that name was deleted, or an operator has filled it in advance.
     """
-    paths = SharePaths(home)
-    failures = []
-    for number, name in names:
+    failures = {}
+    for number, name in names.items():
         try:
             path = _path_of(paths, name)
             if _id_of(path) != number:
@@ -52,9 +51,9 @@ def create_directories(home: str, names: list[tuple[int, str]]) -> list[tuple[in
                 _assign_project(paths, name, number)
                 os.setxattr(path, _ID_ATTRIBUTE, b"%d" % number, follow_symlinks=False)
         except OSError as error:
-            failures.append((number, str(error.strerror)))
+            failures[number] = str(error.strerror)
         except CommandError as error:
-            failures.append((number, error.message.rstrip(".")))
+            failures[number] = error.message.rstrip(".")
     return failures
 
 
@@ -103,16 +102,15 @@ def _assign_project(paths: SharePaths, name: str, number: int) -> None:
         os.close(export)
 
 
-def set_limits(home: str, sizes: list[tuple[int, int]]) -> None:
+def set_limits(paths: SharePaths, sizes: dict[int, int]) -> None:
     """Gives each project, by id, its size in bytes (0: no limit). Needs quotas."""
-    paths = SharePaths(home)
     wanted = {
         number: (-(-size // 4096) * 4096, size and max(INODES_MIN, size // BYTES_PER_INODE))
-        for number, size in sizes
+        for number, size in sizes.items()
     }
 
     def differing() -> list[int]:
-        found = dict(read_projects(home))
+        found = read_projects(paths)
         limits = {n: (project.bytes_max, project.inodes_max) for n, project in found.items()}
         return [n for n in wanted if limits.get(n, (0, 0)) != wanted[n]]
 
@@ -125,14 +123,14 @@ def set_limits(home: str, sizes: list[tuple[int, int]]) -> None:
             raise CommandError("failed", f"xfs_quota has not set the limits. {summary(output)}")
 
 
-def read_projects(home: str) -> list[tuple[int, Project]]:
+def read_projects(paths: SharePaths) -> dict[int, Project]:
     """By id. Needs quotas."""
-    output = _xfs_quota(SharePaths(home), ["report -p -b -i -n -N"], _QUOTA_SECONDS)
+    output = _xfs_quota(paths, ["report -p -b -i -n -N"], _QUOTA_SECONDS)
     rows = (map(int, row) for row in _REPORT_LINE.findall(output))
-    return [
-        (number, Project(used_kib << 10, kib_max << 10, used_inodes, inodes_max))
+    return {
+        number: Project(used_kib << 10, kib_max << 10, used_inodes, inodes_max)
         for number, used_kib, kib_max, used_inodes, inodes_max in rows
-    ]
+    }
 
 
 def _xfs_quota(paths: SharePaths, commands: list[str], seconds: float) -> str:
@@ -142,9 +140,8 @@ def _xfs_quota(paths: SharePaths, commands: list[str], seconds: float) -> str:
     return run(["xfs_quota", "-x", *files, *options, str(paths.volume)], seconds)[1]
 
 
-def remove_directory(home: str, number: int, name: str, seconds: float) -> bool:
+def remove_directory(paths: SharePaths, number: int, name: str, seconds: float) -> bool:
     """Removes its files for that long, and returns whether it is gone."""
-    paths = SharePaths(home)
     try:
         path = _path_of(paths, name)
         paths.export.stat()  # the volume is still mounted

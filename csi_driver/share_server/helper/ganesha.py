@@ -22,6 +22,7 @@ from uuid import UUID
 
 from csi_driver.mounter.programs import CommandError, run, summary
 from csi_driver.share_server.ganesha_config import NEWER_SETTINGS
+from csi_driver.share_server.ganesha_version import GaneshaVersion
 from csi_driver.share_server.helper.volume import file_system_uuid
 from csi_driver.share_server.paths import SharePaths
 from curve_py import _native
@@ -50,6 +51,7 @@ _ROUTINE = re.compile(
     r"^check grace"  # ten times a second during a grace period
 )
 _LIBRARY = Path(_native.__file__).with_name("grace_waker.preload.so")  # native/ganesha
+_START_SECONDS = 60.0
 _LOAD_SECONDS = 10  # from Ganesha's start until its grace period begins, generously
 _ENVIRONMENT = {
     "LC_ALL": "C",
@@ -157,28 +159,25 @@ class _Ganesha:
             _log.warning("further lines of this minute are dropped", extra={"share": self._share})
 
 
-_running: dict[str, _Ganesha] = {}
+_running: dict[Path, _Ganesha] = {}
 
 
-def ganesha_version(program: str, seconds: float) -> str:
-    """Returns what the program prints about its version."""
-    return run([program, "-v"], seconds)[1]
+def ganesha_version(program: str) -> GaneshaVersion:
+    return GaneshaVersion.parse(run([program, "-v"], _START_SECONDS)[1])
 
 
 def start_ganesha(
-    home: str,
+    paths: SharePaths,
     program: str,
     share: str,
     device: str,
     epoch: int,
     configuration: str,
     grace_seconds: int,
-    seconds: float,
 ) -> list[str]:
     """Returns what the preloaded library has corrected, when Ganesha has started. The caller kills
     Ganesha after an error, too.
     """
-    paths = SharePaths(home)
     _write(paths, configuration)
     files = ["-f", str(paths.configuration), "-p", str(paths.pid_file)]
     command = [program, "-F", "-L", "STDOUT", "-E", str(epoch), *files]
@@ -188,8 +187,8 @@ def start_ganesha(
             "LD_PRELOAD": f"/proc/{os.getpid()}/fd/{library.fileno()}",
             "GRACE_WAKER_SECONDS": str(grace_seconds + _LOAD_SECONDS),
         }
-        ganesha = _running[home] = _Ganesha(share, command, environment)
-        _expect(ganesha, lambda: ganesha.has_started, "started", seconds)
+        ganesha = _running[paths.home] = _Ganesha(share, command, environment)
+        _expect(ganesha, lambda: ganesha.has_started, "started", _START_SECONDS)
     # File handles hold this id. If Ganesha cannot read the UUID, it silently uses the device number
     # instead, and every client's handles would be stale after the next takeover.
     uuid = file_system_uuid(device)
@@ -203,29 +202,29 @@ def start_ganesha(
     return ganesha.corrected
 
 
-def reload_ganesha(home: str, configuration: str, seconds: float) -> None:
+def reload_ganesha(paths: SharePaths, configuration: str, seconds: float) -> None:
     """Returns when the export's new list of clients is in force."""
-    ganesha = _running[home]
+    ganesha = _running[paths.home]
     before = ganesha.reloads
-    _write(SharePaths(home), configuration)
+    _write(paths, configuration)
     ganesha.send(signal.SIGHUP)
     _expect(ganesha, lambda: ganesha.reloads > before, "reloaded its configuration", seconds)
 
 
-def wait_for_ganesha(home: str) -> str:
+def wait_for_ganesha(paths: SharePaths) -> str:
     """Returns how it has exited, once it has."""
-    ganesha = _running[home]
+    ganesha = _running[paths.home]
     ganesha.wait(lambda: False, None)
     return ganesha.ending
 
 
-def kill_ganesha(home: str, seconds: float) -> bool:
+def kill_ganesha(paths: SharePaths, seconds: float) -> bool:
     """Returns whether it has exited. It cannot while one of its threads waits for the device."""
-    if ganesha := _running.get(home):
+    if ganesha := _running.get(paths.home):
         ganesha.send(signal.SIGKILL)
         if not ganesha.wait(lambda: False, seconds):
             return False
-        _running.pop(home, None)
+        _running.pop(paths.home, None)
     return True
 
 

@@ -9,16 +9,14 @@ from csi_driver.share_server.paths import SharePaths
 from curve_py.files import make_private
 
 
-def create_home(home: str, floating_address: str) -> None:
-    paths = SharePaths(home)
+def create_home(paths: SharePaths, floating_address: str) -> None:
     paths.volume.mkdir(0o700, parents=True, exist_ok=True)
     make_private(paths.home)  # A mount hides the mode of its mount point.
     paths.floating_address.write_text(floating_address)
 
 
-def remove_home(home: str) -> None:
+def remove_home(paths: SharePaths) -> None:
     """Never descends into the mount point. Raises CommandError "busy" while that is in use."""
-    paths = SharePaths(home)
     try:
         with contextlib.suppress(FileNotFoundError):
             paths.volume.rmdir()
@@ -27,4 +25,4 @@ def remove_home(home: str) -> None:
                 file.unlink()
             paths.home.rmdir()
     except OSError as error:
-        raise CommandError("busy", f"{home} cannot be removed: {error.strerror}.") from None
+        raise CommandError("busy", f"{paths.home} cannot be removed: {error.strerror}.") from None

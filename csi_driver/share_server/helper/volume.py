@@ -38,9 +38,8 @@ def has_quotas() -> bool:
     return os.path.exists("/proc/fs/xfs/xqmstat")
 
 
-def prepare_volume(home: str, admitted: list[str], dead: list[str]) -> list[str]:
+def prepare_volume(paths: SharePaths, admitted: list[str], dead: list[str]) -> list[str]:
     """Readies the mounted volume for a start of Ganesha. Returns the records that it has kept."""
-    paths = SharePaths(home)
     with _naming(paths):
         if not os.path.ismount(paths.volume):
             raise CommandError("dead", f"The share's volume is not mounted at {paths.volume}.")
@@ -111,11 +110,10 @@ def _drop_records(records: Path, admitted: list[str], dead: list[str]) -> list[s
     return kept
 
 
-def read_clients(home: str, admitted: list[str]) -> list[str]:
+def read_clients(paths: SharePaths, admitted: list[str]) -> list[str]:
     """The admitted addresses that have a record. Ganesha removes a client's record when it unmounts
     or its lease expires. Any machine can create one, so the others are left out.
     """
-    paths = SharePaths(home)
     with _naming(paths):
         names = [*os.listdir(paths.old_records), *os.listdir(paths.records)]
     addresses = {address for address in map(_address_of, names) if address is not None}
@@ -164,10 +162,9 @@ def _first_sector(device: str) -> bytes:
         ) from None
 
 
-def check_volume(home: str, device: str) -> None:
+def check_volume(paths: SharePaths, device: str) -> None:
     """Raises CommandError "dead" if the device is lost, or XFS has shut down."""
     read_device(device)
-    paths = SharePaths(home)
     with _naming(paths):
         paths.volume.stat()
 

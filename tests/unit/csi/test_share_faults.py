@@ -30,7 +30,7 @@ class SilentDeviceHelper(Helper):
         self.reads = []
 
     async def _call(self, command, *_, **arguments):
-        if command == "read_device":
+        if command.__name__ == "read_device":
             self.reads.append(arguments["device"])
             await asyncio.Future()
         return True
