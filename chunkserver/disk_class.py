@@ -13,6 +13,7 @@ from pathlib import Path
 
 from chunkserver.devices import readable_path
 from curve_py.errors import CurveError
+from curve_py.linux.mount_table import parse_mount_table
 
 UNKNOWN = ""
 _FASTEST_FIRST = ("nvme", "ssd", "hdd", UNKNOWN)
@@ -61,15 +62,13 @@ def _device_of(path: Path, sysfs: Path) -> Path:
 def _mount_source(path: Path) -> Path:
     descriptor = os.open(path, os.O_PATH)
     try:
-        info = Path(f"/proc/self/fdinfo/{descriptor}").read_bytes()
+        info = Path(f"/proc/self/fdinfo/{descriptor}").read_text()
     finally:
         os.close(descriptor)
-    mount_id = info.partition(b"mnt_id:")[2].split()[:1]
-    for line in Path("/proc/self/mountinfo").read_bytes().split(b"\n"):
-        if line and line.split()[:1] == mount_id:
-            source = line.partition(b" - ")[2].split(b" ")[1]
-            if source.startswith(b"/dev/"):
-                return Path(os.fsdecode(source)).resolve()
+    mount_id = info.partition("mnt_id:")[2].split()[:1]
+    for mount in parse_mount_table(os.fsdecode(Path("/proc/self/mountinfo").read_bytes())):
+        if mount.mount_id in mount_id and mount.source.startswith("/dev/"):
+            return Path(mount.source).resolve()
     raise FileNotFoundError(path)
 
 

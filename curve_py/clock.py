@@ -7,6 +7,7 @@ Tests replace `source` with virtual time, which their event loop follows too, so
 from __future__ import annotations
 
 import time
+from collections.abc import Callable, Iterator
 
 source = time
 
@@ -29,6 +30,20 @@ def now_ms() -> int:
 def sleep(seconds: float) -> None:
     """Blocks the calling thread."""
     source.sleep(seconds)
+
+
+def attempts(seconds: float, pause_seconds: float) -> Iterator[None]:
+    """Yields at once, and again after each pause until the time is over. Blocks."""
+    deadline = monotonic() + seconds
+    yield
+    while monotonic() < deadline:
+        sleep(pause_seconds)
+        yield
+
+
+def poll(condition: Callable[[], object], seconds: float, pause_seconds: float) -> bool:
+    """Returns whether the condition came to hold in time. Blocks."""
+    return any(condition() for _ in attempts(seconds, pause_seconds))
 
 
 def poll_pause(began: float) -> float:

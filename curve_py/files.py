@@ -27,9 +27,11 @@ def file_in_memory(content: bytes) -> BinaryIO:
     return file
 
 
-def write_durably(path: Path, content: str, like: os.stat_result | None = None) -> None:
+def write_durably(
+    path: Path, content: str, like: os.stat_result | None = None, mode: int | None = None
+) -> None:
     """Atomic: the file holds the old content or this, also after a power cut. It gets the owner and
-    the mode of `like`. Raises OSError.
+    the mode of `like`, or `mode`. Raises OSError.
     """
     fresh = path.with_suffix(".new")
     try:
@@ -37,6 +39,8 @@ def write_durably(path: Path, content: str, like: os.stat_result | None = None) 
             if like is not None:
                 os.fchown(file.fileno(), like.st_uid, like.st_gid)
                 os.fchmod(file.fileno(), like.st_mode)
+            elif mode is not None:
+                os.fchmod(file.fileno(), mode)
             file.write(content)
             file.flush()
             os.fsync(file.fileno())

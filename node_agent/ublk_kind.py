@@ -24,6 +24,7 @@ from dataclasses import replace
 from pathlib import Path
 from weakref import WeakValueDictionary
 
+from curve_py import clock
 from curve_py.client.core.native import VolumeNode
 from curve_py.errors import (
     BusyError,
@@ -130,7 +131,7 @@ class UblkKind(Kind):
 
     def take_up(self, record: Record, volume: int, descriptor: int) -> int:
         number = record.number
-        for _ in _attempts(_RECOVERY_SECONDS):
+        for _ in clock.attempts(_RECOVERY_SECONDS, _PAUSE_SECONDS):
             with self._changing(record, "recovered"):
                 info = _own(number, record.volume_uuid)
                 if info is None:
@@ -174,7 +175,7 @@ class UblkKind(Kind):
         number = record.number
         with self._changing(record, "removed"):
             if info := _own(number, record.volume_uuid):
-                attempts = _attempts(_OPEN_SECONDS)
+                attempts = clock.attempts(_OPEN_SECONDS, _PAUSE_SECONDS)
                 if not force and not any(self._may_remove(number, info) for _ in attempts):
                     raise BusyError(f"{self.path(number)} is held open.")
                 # This fails the requests in flight, for which the removal would wait.
@@ -249,14 +250,6 @@ def _end_recovery(number: int) -> None:
             if not isinstance(host_error(error), HostExhaustedError):
                 raise
         time.sleep(_PAUSE_SECONDS)
-
-
-def _attempts(seconds: float) -> Iterator[None]:
-    deadline = time.monotonic() + seconds
-    yield
-    while time.monotonic() < deadline:
-        time.sleep(_PAUSE_SECONDS)
-        yield
 
 
 def _create_node(entry: Path, file_type: int) -> None:

@@ -19,7 +19,6 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from csi_driver.mounter import ext4, mount_options, thawing, xfs
-from csi_driver.mounter.mount_table import lines_mentioning, parse_mount_table
 from csi_driver.mounter.programs import (
     CHECK_SECONDS,
     LONG_SECONDS,
@@ -30,6 +29,7 @@ from csi_driver.mounter.programs import (
 )
 from curve_py.linux import kernel_ublk
 from curve_py.linux.device_users import describe_users
+from curve_py.linux.mount_table import lines_mentioning, parse_mount_table
 from curve_py.luks.mappings import is_mapping
 from curve_py.types import BLOCK_BYTES, SECTOR_BYTES
 

@@ -11,8 +11,8 @@ import contextlib
 import fcntl
 
 from csi_driver.mounter.mount_api import root_directory
-from csi_driver.mounter.mount_table import Mount, mounts_at
 from csi_driver.mounter.programs import CommandError, run
+from curve_py.linux.mount_table import Mount, mounts_at
 
 _FITHAW = 0xC0045878
 _DEAD_SECONDS = 5.0

@@ -17,13 +17,13 @@ from enum import Enum, auto
 
 from csi_driver.failures import CsiError, failed_precondition
 from csi_driver.mounter.client import Mounter
-from csi_driver.mounter.mount_table import Mount
 from csi_driver.node.decrypted import decrypted, vanished
 from csi_driver.node.device_source import EXTENDED_MAJOR, AgentDevices, DeviceSource
 from csi_driver.request.handle import Handle, Transport
 from curve_py.client.agent import AsyncAgentClient
 from curve_py.errors import CurveError
 from curve_py.linux.kernel_ublk import mark_of
+from curve_py.linux.mount_table import Mount
 from curve_py.luks.mappings import is_mapping
 from curve_py.luks.passphrase import Passphrase
 from curve_py.proto import agent_pb2 as pb

@@ -20,11 +20,11 @@ from pathlib import Path
 
 from csi_driver.failures import CsiError
 from csi_driver.mounter.client import Mounter
-from csi_driver.mounter.mount_table import Mount
 from csi_driver.node.devices import Devices, Owner, is_dead, number_of
 from csi_driver.request.handle import Handle, Transport, parse_handle
 from csi_driver.settings import CsiSettings
 from curve_py.errors import CurveError
+from curve_py.linux.mount_table import Mount
 from curve_py.proto import agent_pb2
 from curve_py.proto.health_pb2 import DeviceTrouble, ReportDevicesRequest
 from curve_py.service.meta_client import AsyncMetaClient

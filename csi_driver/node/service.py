@@ -23,7 +23,6 @@ from csi_driver.failures import (
 )
 from csi_driver.in_flight import InFlight
 from csi_driver.mounter.client import Mounter
-from csi_driver.mounter.mount_table import Mount, mounts_at
 from csi_driver.node.devices import Devices, Owner, is_dead, number_of
 from csi_driver.node.full_pool import naming_a_full_pool
 from csi_driver.node.shares.service import ShareNode
@@ -38,6 +37,7 @@ from csi_driver.request.publish_context import CONTEXT_FILE_SYSTEM, CONTEXT_MODE
 from csi_driver.settings import CsiSettings
 from curve_py.backoff import jittered
 from curve_py.errors import CurveError, UnavailableError
+from curve_py.linux.mount_table import Mount, mounts_at
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.volumes import AttachMode

@@ -26,7 +26,6 @@ from csi_driver.failures import (
     not_found,
 )
 from csi_driver.mounter.client import Mounter, MountError
-from csi_driver.mounter.mount_table import Mount, mounts_apart_from
 from csi_driver.node.devices import Devices, Owner, number_of
 from csi_driver.node.full_pool import naming_a_full_pool, open_headroom
 from csi_driver.node.growth import Growth
@@ -39,6 +38,7 @@ from csi_driver.request.volume_request import context_of
 from curve_py.client.core.calls import run_async
 from curve_py.client.volumes.encryption import mark_encrypted
 from curve_py.errors import ConflictError, CurveError
+from curve_py.linux.mount_table import Mount, mounts_apart_from
 from curve_py.luks.header import SIGNATURE
 from curve_py.luks.passphrase import Passphrase
 from curve_py.proto import agent_pb2

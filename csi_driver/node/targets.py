@@ -9,7 +9,7 @@ from collections.abc import Iterable
 
 from csi_driver.failures import already_exists, failed_precondition
 from csi_driver.mounter.client import Mounter
-from csi_driver.mounter.mount_table import Mount, mounts_apart_from
+from curve_py.linux.mount_table import Mount, mounts_apart_from
 
 
 async def confirm_target(mounter: Mounter, mount: Mount, reads_only: bool) -> None:

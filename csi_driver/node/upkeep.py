@@ -28,7 +28,6 @@ from prometheus_client import CollectorRegistry, Counter
 from csi_driver.failures import CsiError
 from csi_driver.in_flight import InFlight
 from csi_driver.mounter.client import Mounter
-from csi_driver.mounter.mount_table import Mount
 from csi_driver.node.devices import Devices, number_of
 from csi_driver.node.growth import Growth
 from csi_driver.request.handle import Handle, Transport
@@ -41,6 +40,7 @@ from csi_driver.request.parameters import (
 from csi_driver.request.volume_request import context_of
 from curve_py import supervisor
 from curve_py.errors import ConflictError, CurveError, NotFoundError
+from curve_py.linux.mount_table import Mount
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient

@@ -10,8 +10,8 @@ import os
 import socket
 from pathlib import Path
 
-from csi_driver.mounter.mount_table import parse_mount_table
 from curve_py.host import doctor
+from curve_py.linux.mount_table import parse_mount_table
 
 SERVERS, AGENT, PLUGIN = ROLES = ("servers", "agent", "plugin")
 UNFIT = 4  # the exit code; the container's termination message then has cause and remedy

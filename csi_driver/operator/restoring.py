@@ -20,6 +20,7 @@ from csi_driver.operator.node_life import Life, life_of
 from csi_driver.operator.places import Place, discard, places_of
 from csi_driver.operator.release import Release
 from csi_driver.operator.replacing.successors import successor_of
+from curve_py import clock
 from curve_py.errors import ConflictError, CurveError, CurveTimeoutError
 from curve_py.proto import restore_pb2 as pb
 from curve_py.proto.meta_pb2 import GetNodeStatusRequest, NodeStatus
@@ -97,14 +98,13 @@ class Restore:
 
     def _await_leader(self) -> None:
         self.note("Waiting for the new metaservers.")
-        deadline = time.monotonic() + START_SECONDS
-        while not any(node.leader_node_id for node in self._nodes()):
-            if time.monotonic() > deadline:
-                raise CurveTimeoutError(
-                    f"The new metaservers have no leader after {START_SECONDS:g} s.",
-                    "See `kubectl describe pod` for each, and repeat the command.",
-                )
-            time.sleep(_LOOK_SECONDS)
+        if not clock.poll(
+            lambda: any(n.leader_node_id for n in self._nodes()), START_SECONDS, _LOOK_SECONDS
+        ):
+            raise CurveTimeoutError(
+                f"The new metaservers have no leader after {START_SECONDS:g} s.",
+                "See `kubectl describe pod` for each, and repeat the command.",
+            )
 
     def _patch(self, entries: Mapping[str, str | None]) -> None:
         api, namespace = self.release.api, self.release.namespace

@@ -8,12 +8,12 @@ import os
 import secrets
 import shutil
 import tempfile
-import time
 from collections import deque
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
+from curve_py import clock
 from curve_py.backup.location import Location, parse_location
 from curve_py.backup.objects import open_objects
 from curve_py.backup.parallel import in_order
@@ -78,13 +78,13 @@ def _minio() -> Iterator[Bucket]:
         _credentials(user, password),
     ):
         bucket = Bucket(Location("bench", "backups", f"http://{address}", "us-east-1"))
-        deadline = time.monotonic() + _START_SECONDS
-        while not _create(bucket):
-            if server.poll() is not None or time.monotonic() > deadline:
-                server.kill()
-                said = " ".join("".join(server.communicate()).split())
-                raise UnavailableError(f"MinIO did not start: {said}", "Give --to s3://BUCKET.")
-            time.sleep(0.1)
+        for _ in clock.attempts(_START_SECONDS, 0.1):
+            if (is_up := _create(bucket)) or server.poll() is not None:
+                break
+        if not is_up:
+            server.kill()
+            said = " ".join("".join(server.communicate()).split())
+            raise UnavailableError(f"MinIO did not start: {said}", "Give --to s3://BUCKET.")
         yield bucket
 
 

@@ -17,6 +17,7 @@ from dataclasses import asdict, dataclass, field
 from functools import partial
 from typing import Any
 
+from curve_py import clock
 from curve_py.bench.load import SECTOR_BYTES, Ledger, Reader, Writer, series
 from curve_py.bench.observer import Observer
 from curve_py.client import Cluster
@@ -194,10 +195,9 @@ def wait_caught_up(meta: MetaClient, reports: int = 3) -> None:
 
     Raises CurveTimeoutError, which says what is missing. Blocks.
     """
-    deadline = time.monotonic() + _RECOVERY_SECONDS
     committed: dict[int, int] = {}  # by copyset
     good = 0
-    while True:
+    for _ in clock.attempts(_RECOVERY_SECONDS, 0.5):
         copysets = meta.call("ListCopysets", pb.ListCopysetsRequest()).copysets
         for copyset in copysets:
             if copyset.leader_store_id:
@@ -207,11 +207,9 @@ def wait_caught_up(meta: MetaClient, reports: int = 3) -> None:
         good = good + 1 if copysets and not missing else 0
         if good >= reports:
             return
-        if time.monotonic() > deadline:
-            why = missing[0] if missing else "whole for too short a time"
-            more = f", and {len(missing) - 1} more" if len(missing) > 1 else ""
-            raise CurveTimeoutError(f"The replicas have not caught up in time: {why}{more}.")
-        time.sleep(0.5)
+    why = missing[0] if missing else "whole for too short a time"
+    more = f", and {len(missing) - 1} more" if len(missing) > 1 else ""
+    raise CurveTimeoutError(f"The replicas have not caught up in time: {why}{more}.")
 
 
 def wait_preferred_leaders(meta: MetaClient, seconds: float, volume_id: int = 0) -> bool:
@@ -219,16 +217,13 @@ def wait_preferred_leaders(meta: MetaClient, seconds: float, volume_id: int = 0)
 
     That one takes over some seconds after a start, a fault or a scheduler's decision. Blocks.
     """
-    deadline = time.monotonic() + seconds
     request = pb.ListCopysetsRequest(volume_id=volume_id)
-    while any(
-        each.leader_store_id != each.preferred_leader
-        for each in meta.call("ListCopysets", request).copysets
-    ):
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(0.5)
-    return True
+
+    def are_preferred() -> bool:
+        copysets = meta.call("ListCopysets", request).copysets
+        return all(each.leader_store_id == each.preferred_leader for each in copysets)
+
+    return clock.poll(are_preferred, seconds, 0.5)
 
 
 def _missing(copyset: pb.Copyset, committed: int) -> Iterator[str]:

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
+from curve_py import clock
 from curve_py.bench.bad_link import Fate, Network
 from curve_py.bench.failover import Bench, Plan, Run, chunkserver_pid
 from curve_py.bench.load import Reader
@@ -89,11 +90,10 @@ class GrayBench:
 
             run = Bench(self._local, self._observer).run(fault.name, number, disturb)
             healed = time.monotonic()
-            while time.monotonic() < healed + _RETURN_SECONDS:
+            for _ in clock.attempts(_RETURN_SECONDS, 0.5):
                 if led() and not any(store.unfit for store in cluster.chunkservers()):
                     after.returned_after_seconds = time.monotonic() - healed
                     break
-                time.sleep(0.5)
         self._observer.note(f"{fault.title}, run {number + 1}: slow for {run.slow_for_ms:.0f} ms")
         return run, after
 

@@ -14,6 +14,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from statistics import median_low
 
+from curve_py import clock
 from curve_py.backup.parallel import in_order
 from curve_py.bench.bucket import temporary_bucket
 from curve_py.bench.counting_relay import CountingRelay, counting_relay
@@ -90,11 +91,8 @@ def measure(observer: Observer, size_bytes: int, intervals: int, rounds: int) ->
 
 
 def _until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + _WAIT_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise CurveTimeoutError("The mirror makes no progress.", "Check the host's load.")
-        time.sleep(0.02)
+    if not clock.poll(condition, _WAIT_SECONDS, 0.02):
+        raise CurveTimeoutError("The mirror makes no progress.", "Check the host's load.")
 
 
 class _Trial:

@@ -13,10 +13,10 @@ import re
 import signal
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
+from curve_py import clock
 from curve_py.bench import fio
 from curve_py.bench.ending import child_process, output_of, run_program
 from curve_py.bench.file_system import mounted_ext4
@@ -77,14 +77,13 @@ class Database:
                     server.wait(_STEP_SECONDS)
 
     def _wait_ready(self, server: subprocess.Popen[str]) -> None:
-        deadline = time.monotonic() + _STEP_SECONDS
         probe = self._command("pg_isready")
-        while run_program(probe, _STEP_SECONDS, env=self._environment).returncode:
+        for _ in clock.attempts(_STEP_SECONDS, 0.1):
+            if not run_program(probe, _STEP_SECONDS, env=self._environment).returncode:
+                return
             if server.poll() is not None:
                 raise CurveError(f"PostgreSQL did not start: {server.communicate()[1].strip()}")
-            if time.monotonic() > deadline:
-                raise CurveTimeoutError(f"PostgreSQL did not start within {_STEP_SECONDS:g} s.")
-            time.sleep(0.1)
+        raise CurveTimeoutError(f"PostgreSQL did not start within {_STEP_SECONDS:g} s.")
 
     def account_files(self) -> list[Path]:
         """The files of the accounts and their index, which are nearly all of the data."""

@@ -20,6 +20,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any
 
+from curve_py import clock
 from curve_py.bench.bad_link import Network
 from curve_py.bench.failover import wait_caught_up
 from curve_py.bench.load import Ledger, Reader, Writer
@@ -231,11 +232,8 @@ def _is_whole(cluster: Cluster, gone: str) -> bool:
 def _until(
     condition: Callable[[], bool], otherwise: str, pause_seconds: float = _POLL_SECONDS
 ) -> None:
-    deadline = time.monotonic() + _BOUND_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise CurveTimeoutError(f"After {_BOUND_SECONDS:g} s {otherwise}.")
-        time.sleep(pause_seconds)
+    if not clock.poll(condition, _BOUND_SECONDS, pause_seconds):
+        raise CurveTimeoutError(f"After {_BOUND_SECONDS:g} s {otherwise}.")
 
 
 # --- What is written ------------------------------------------------------------------------------

@@ -16,6 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
+from curve_py import clock
 from curve_py.bench.host import process_cpu_seconds
 from curve_py.bench.observer import Observer
 from curve_py.bench.systems import CurveSystem
@@ -78,11 +79,8 @@ def sparse_store(
 
 
 def _wait_until(condition: Callable[[], bool], otherwise: str) -> None:
-    deadline = time.monotonic() + _WAIT_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise CurveTimeoutError(f"After {_WAIT_SECONDS:g} s the chunkserver {otherwise}.")
-        time.sleep(_POLL_SECONDS)
+    if not clock.poll(condition, _WAIT_SECONDS, _POLL_SECONDS):
+        raise CurveTimeoutError(f"After {_WAIT_SECONDS:g} s the chunkserver {otherwise}.")
 
 
 @dataclass(frozen=True, slots=True)

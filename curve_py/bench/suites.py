@@ -18,6 +18,7 @@ from pathlib import Path
 
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.sizes import parse_size
+from curve_py.user_files import decode_text
 
 SCENARIO = "scenario:"
 FLOOR, ENGINE, LOCAL, USED, RELEASE = "floor", "engine", "local", "used", "release"
@@ -300,7 +301,7 @@ def load_suite(directory: Path, name: str) -> Suite:
     """One of the package, or a file by its path. Raises NotFoundError, InvalidError."""
     path = Path(name) if name.endswith(".fio") else directory / f"{name}.fio"
     try:
-        return parse_suite(path.stem, path.read_text(encoding="utf-8-sig"))
+        return parse_suite(path.stem, decode_text(path.read_bytes()))
     except UnicodeDecodeError:
         raise InvalidError(f"{path} is not a job file: it is not UTF-8.") from None
     except OSError:

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Protocol
 
+from curve_py import clock
 from curve_py.bench.ending import output_of
 from curve_py.bench.fio import Fio
 from curve_py.bench.paths import open_path
@@ -132,11 +133,8 @@ class CurveSystem:
         """Every store moves what it has in its log to its place by itself, soon after the last
         write. Raises CurveTimeoutError.
         """
-        deadline = time.monotonic() + _DRAIN_SECONDS
-        while self.undrained_bytes():
-            if time.monotonic() > deadline:
-                raise CurveTimeoutError(f"The logs did not drain within {_DRAIN_SECONDS:g} s.")
-            time.sleep(_POLL_SECONDS)
+        if not clock.poll(lambda: not self.undrained_bytes(), _DRAIN_SECONDS, _POLL_SECONDS):
+            raise CurveTimeoutError(f"The logs did not drain within {_DRAIN_SECONDS:g} s.")
 
 
 class OtherSystem:

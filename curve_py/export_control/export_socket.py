@@ -8,10 +8,10 @@ import os
 import pwd
 import socket
 import stat
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
+from curve_py import clock
 from curve_py.errors import ConflictError, InvalidError
 from curve_py.local.processes import has_ended
 
@@ -26,12 +26,10 @@ def remove_dead_socket(path: str) -> None:
     The socket of a killed exporter accepts connections until the kernel has ended its io_uring, so
     this waits for one whose process has ended. It may also be a daemon's that has forked since.
     """
-    deadline = time.monotonic() + _LINGER_SECONDS
     try:
         if not stat.S_ISSOCK(os.lstat(path).st_mode):
             raise ConflictError(f"{path} exists and is no socket.", "Remove it, or use another.")
-        while _has_listener_ended(path) and time.monotonic() < deadline:
-            time.sleep(_POLL_SECONDS)
+        clock.poll(lambda: not _has_listener_ended(path), _LINGER_SECONDS, _POLL_SECONDS)
         raise ConflictError(f"Another process serves {path}.", "Use another path.")
     except FileNotFoundError:
         return

@@ -24,6 +24,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 from urllib.parse import quote
 
+from curve_py import clock
 from curve_py.addresses import is_loopback, numeric_address, parse_address
 from curve_py.client import Cluster
 from curve_py.discovery.directory import ClusterDirectory
@@ -37,6 +38,7 @@ from curve_py.errors import (
     UnavailableError,
     error_of_kind,
 )
+from curve_py.files import write_durably
 from curve_py.local.processes import EXPORTER_PROGRAM, Processes, console_script
 from curve_py.local.siblings import find_siblings, record_cluster_id
 from curve_py.proto import meta_pb2 as pb
@@ -301,9 +303,7 @@ class Exports:
         if not exports:
             path.unlink(missing_ok=True)
             return
-        temporary = path.with_suffix(".new")
-        temporary.write_text(json.dumps([asdict(export) for export in exports]))
-        os.replace(temporary, path)
+        write_durably(path, json.dumps([asdict(export) for export in exports]))
 
     def ended(self) -> builtins.list[Export]:
         """Exports whose process is gone, though nobody ended them: `curve down`, a crash."""
@@ -369,18 +369,16 @@ class Exports:
         if http_address:
             command += ["--metrics", http_address]
         self._processes.start(name, command)
-        deadline = time.monotonic() + START_SECONDS
-        while not self.control_socket(name).exists():
-            words = self._processes.ended_with(name)
-            if words is not None:
+        for _ in clock.attempts(START_SECONDS, _POLL_SECONDS):
+            if self.control_socket(name).exists():
+                return
+            if (words := self._processes.ended_with(name)) is not None:
                 raise UnavailableError(f"The export at {address} did not start: {words}")
-            if time.monotonic() > deadline:
-                self._processes.stop([name])
-                raise CurveTimeoutError(
-                    f"The export at {address} did not start within {START_SECONDS:g} s.",
-                    f"See {self._directory.log_file(name)}.",
-                )
-            time.sleep(_POLL_SECONDS)
+        self._processes.stop([name])
+        raise CurveTimeoutError(
+            f"The export at {address} did not start within {START_SECONDS:g} s.",
+            f"See {self._directory.log_file(name)}.",
+        )
 
     def _call(self, name: str, request: dict[str, Any]) -> dict[str, Any]:
         """One request to one exporter. Raises CurveError, also those that it answers."""

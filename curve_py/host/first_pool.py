@@ -6,8 +6,8 @@ Blocks (network).
 from __future__ import annotations
 
 import contextlib
-import time
 
+from curve_py import clock
 from curve_py.client import Cluster
 from curve_py.errors import ExistsError
 
@@ -20,9 +20,9 @@ def ensure_first_pool(cluster: Cluster, *, may_create: bool) -> str:
     if cluster.pools():
         return ""
     # A new leader of the metaservers has yet to hear from the chunkservers.
-    deadline = time.monotonic() + _HEARTBEATS_SECONDS
-    while any(s.state == "unknown" for s in cluster.chunkservers()) and time.monotonic() < deadline:
-        time.sleep(0.2)
+    clock.poll(
+        lambda: all(s.state != "unknown" for s in cluster.chunkservers()), _HEARTBEATS_SECONDS, 0.2
+    )
     stores = [s for s in cluster.chunkservers() if s.state == "up" and s.life == "in_service"]
     zones = {store.zone for store in stores}
     domain = "server" if zones <= {"default"} else "zone"

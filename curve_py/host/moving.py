@@ -11,11 +11,11 @@ import contextlib
 import ipaddress
 import re
 import shutil
-import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.addresses import parse_address
 from curve_py.client import Cluster
@@ -226,15 +226,13 @@ def _tell_cluster(
             return True
         own = _own_addresses(layout, None)
         olds = {old for old, new in moves.items() if new in own}
-        deadline = time.monotonic() + WAIT_SECONDS
-        while waiting := _not_moved(cluster, moves, olds):
-            if time.monotonic() > deadline:
-                raise CurveTimeoutError(
-                    f"The cluster still knows the {waiting}.",
-                    "See `journalctl -u 'curve-*'`, check the firewalls, and repeat the command.",
-                )
-            time.sleep(0.5)
-    return True
+        for _ in clock.attempts(WAIT_SECONDS, 0.5):
+            if not (waiting := _not_moved(cluster, moves, olds)):
+                return True
+        raise CurveTimeoutError(
+            f"The cluster still knows the {waiting}.",
+            "See `journalctl -u 'curve-*'`, check the firewalls, and repeat the command.",
+        )
 
 
 def _not_moved(cluster: Cluster, moves: dict[str, str], olds: set[str]) -> str:

@@ -9,10 +9,10 @@ import contextlib
 import json
 import os
 import shutil
-import time
 from collections.abc import Sequence
 from pathlib import Path
 
+from curve_py import clock
 from curve_py.client import ChunkserverInfo
 from curve_py.discovery.host_layout import chunkserver_ports
 from curve_py.errors import ConflictError, CurveError, InvalidError, NotFoundError
@@ -130,17 +130,13 @@ def _is_named(host: Host, disk: DiskRecord, text: str) -> bool:
 
 def _await_exit(host: Host, disk: DiskRecord) -> None:
     """Without systemd, the chunkserver exits when it learns of its removal."""
-    deadline = time.monotonic() + _EXIT_SECONDS
-    while True:
-        try:
+    for _ in clock.attempts(_EXIT_SECONDS, 0.2):
+        with contextlib.suppress(ConflictError):
             return check_ports(host.record.address, chunkserver_ports(disk.number).values())
-        except ConflictError:
-            if time.monotonic() > deadline:
-                raise ConflictError(
-                    f"The store of {disk.service} is removed, but its process still runs.",
-                    "Stop it, and repeat the command.",
-                ) from None
-            time.sleep(0.2)
+    raise ConflictError(
+        f"The store of {disk.service} is removed, but its process still runs.",
+        "Stop it, and repeat the command.",
+    )
 
 
 def _erase(host: Host, path: Path, disk: DiskRecord) -> None:

@@ -19,7 +19,7 @@ from pathlib import Path
 
 import urllib3
 
-from curve_py import _native
+from curve_py import _native, clock
 from curve_py.client.agent import AgentClient
 from curve_py.discovery.host_layout import Layout
 from curve_py.errors import CurveError, UnavailableError
@@ -135,11 +135,10 @@ class HostServices:
             return
         with self._keeper():  # this holder would take its devices away on any other signal
             run_program("systemctl", "kill", "--signal=KILL", unit_name(name))
-            deadline = time.monotonic() + _KEEPER_SECONDS
-            while time.monotonic() < deadline and (
-                _properties(name)["MainPID"] in (holder, "0") or self._devices() is None
-            ):
-                time.sleep(0.2)
+            for _ in clock.attempts(_KEEPER_SECONDS, 0.2):
+                is_replaced = _properties(name)["MainPID"] not in (holder, "0")
+                if is_replaced and self._devices() is not None:
+                    break
 
     @contextlib.contextmanager
     def _keeper(self) -> Iterator[None]:

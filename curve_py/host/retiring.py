@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 
+from curve_py import clock
 from curve_py.client import ChunkserverInfo, Cluster
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.members.operations import ListedMetaserver
@@ -47,13 +48,11 @@ class RemovedHost:
 
 def settled_stores(cluster: Cluster) -> list[ChunkserverInfo]:
     """A new leader of the metaservers does not know for a moment which chunkservers are up."""
-    deadline = time.monotonic() + _REPORT_SECONDS
-    while True:
+    for _ in clock.attempts(_REPORT_SECONDS, _POLL_SECONDS):
         stores = cluster.chunkservers()
-        is_settled = all(s.state != "unknown" or s.life == "removed" for s in stores)
-        if is_settled or time.monotonic() > deadline:
-            return stores
-        time.sleep(_POLL_SECONDS)
+        if all(s.state != "unknown" or s.life == "removed" for s in stores):
+            break
+    return stores
 
 
 def retire_stores(

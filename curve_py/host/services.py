@@ -15,11 +15,11 @@ import re
 import shutil
 import subprocess
 import tempfile
-import time
 from collections.abc import Mapping
 from importlib import resources
 from pathlib import Path
 
+from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.access.files import write_file
 from curve_py.access.key import Key
@@ -174,7 +174,6 @@ class Services:
         command = [*(self._setpriv(service) or ["setpriv"]), "--pdeathsig=KILL"]
         # No signal comes if this process has died before setpriv has asked for it.
         command += ["sh", "-c", f'[ "$PPID" = {os.getpid()} ] && exec "$@"', "sh"]
-        deadline = time.monotonic() + seconds
         with tempfile.TemporaryFile("w+", errors="replace") as log:
             child = subprocess.Popen(
                 [*command, *self._program(service), flag],
@@ -185,8 +184,7 @@ class Services:
                 env=clean_environment(),
             )
             try:
-                while not result.exists() and child.poll() is None and time.monotonic() < deadline:
-                    time.sleep(0.05)
+                clock.poll(lambda: result.exists() or child.poll() is not None, seconds, 0.05)
                 has_exited = child.poll() is not None
             finally:
                 _stop(child)

@@ -16,6 +16,7 @@ import shutil
 import time
 from collections.abc import Callable, Iterator, Mapping
 
+from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.discovery.directory import (
     ClusterDirectory,
@@ -236,9 +237,7 @@ class LocalCluster:
     def _write_config(self, name: str, content: str) -> None:
         path = self.directory.config_file(name)
         if not path.exists():
-            temporary = path.with_suffix(".new")
-            temporary.write_text(content)
-            os.replace(temporary, path)
+            write_durably(path, content)
 
     # --- Starting -------------------------------------------------------------------------------
 
@@ -421,17 +420,14 @@ class LocalCluster:
         """Turns of a wait; ends it with an error when time is over, or when a service has ended
         without which the cluster cannot be formed.
         """
-        deadline = time.monotonic() + self._step_seconds
-        while True:
+        for _ in clock.attempts(self._step_seconds, _POLL_SECONDS):
             yield
             if not self.directory.load().formed:
                 self.check_running()
-            if time.monotonic() > deadline:
-                raise CurveTimeoutError(
-                    f"{what if isinstance(what, str) else what()} within {self._step_seconds:g} s.",
-                    f"See the logs in {self.directory.path / 'log'}.",
-                )
-            time.sleep(_POLL_SECONDS)
+        raise CurveTimeoutError(
+            f"{what if isinstance(what, str) else what()} within {self._step_seconds:g} s.",
+            f"See the logs in {self.directory.path / 'log'}.",
+        )
 
     def ended(self) -> dict[str, CurveError]:
         """Services that should run and do not, by name: why, and what to do."""

@@ -16,15 +16,16 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from pathlib import Path
 
+from curve_py import clock
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.discovery.origin import find_origin, is_same_file
 from curve_py.discovery.place import place_variables
 from curve_py.errors import ConfigError, CurveTimeoutError, UnavailableError
+from curve_py.files import write_durably
 from curve_py.types import ENV_POLL_US, ENV_PREFIX
 
 AGENT = "agent"  # the node agent
@@ -150,28 +151,23 @@ class Processes:
         ready_file.unlink(missing_ok=True)
         self.start(name, command)
         log_file = self._directory.log_file(name)
-        deadline = time.monotonic() + seconds
-        while not ready_file.exists():
-            words = self.ended_with(name)
-            if words is not None:
+        for _ in clock.attempts(seconds, _POLL_SECONDS):
+            if ready_file.exists():
+                return
+            if (words := self.ended_with(name)) is not None:
                 raise UnavailableError(
                     f"{subject} did not start: {words}", f"See {log_file}, and `curve node doctor`."
                 )
-            if time.monotonic() > deadline:
-                self.stop([name])
-                raise CurveTimeoutError(
-                    f"{subject} did not start within {seconds:g} s.", f"See {log_file}."
-                )
-            time.sleep(_POLL_SECONDS)
+        self.stop([name])
+        raise CurveTimeoutError(
+            f"{subject} did not start within {seconds:g} s.", f"See {log_file}."
+        )
 
     def record(self, name: str, pid: int, log_bytes: int = 0) -> None:
         """`log_bytes`: where in the log its own lines begin."""
-        record = self._record(name)
-        temporary = record.with_suffix(".new")
         fields = {"pid": pid, "started": _started_at(pid), "log_bytes": log_bytes}
-        temporary.write_text(json.dumps(fields) + "\n")
-        temporary.chmod(0o644)  # root's agent is known to the cluster's owner, whatever the umask
-        os.replace(temporary, record)
+        # The cluster's owner must know root's agent, whatever the umask.
+        write_durably(self._record(name), json.dumps(fields) + "\n", mode=0o644)
 
     def _recorded(self, name: str) -> tuple[int, str, int]:
         """Pid, when it started, `log_bytes`; zeros and "" if nothing that makes sense is there."""
@@ -258,11 +254,9 @@ class Processes:
         return {pid for name in names if (pid := self.pid(name)) is not None}
 
     def _wait_gone(self, running: Mapping[str, int], seconds: float) -> list[str]:
-        deadline = time.monotonic() + seconds
-        while left := [name for name, pid in running.items() if self.pid(name) == pid]:
-            if time.monotonic() > deadline:
+        for _ in clock.attempts(seconds, _POLL_SECONDS):
+            if not (left := [name for name, pid in running.items() if self.pid(name) == pid]):
                 break
-            time.sleep(_POLL_SECONDS)
         return left
 
     def _record(self, name: str) -> Path:
@@ -302,9 +296,9 @@ def stop_strays(directory: ClusterDirectory, seconds: float = STOP_SECONDS) -> l
         for pid in mine:
             if parents[pid] not in strays:
                 _signal(pid, signal.SIGTERM)
-        deadline = time.monotonic() + (AGENT_SECONDS if first else seconds)
-        while not set(mine).isdisjoint(left()) and time.monotonic() < deadline:
-            time.sleep(_POLL_SECONDS)
+        for _ in clock.attempts(AGENT_SECONDS if first else seconds, _POLL_SECONDS):
+            if set(mine).isdisjoint(left()):
+                break
     for pid in left():
         _signal(pid, signal.SIGKILL)
     return [found[pid] for pid in strays if parents[pid] not in strays]

@@ -13,11 +13,11 @@ import errno
 import fcntl
 import os
 import re
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from curve_py import clock
 from curve_py.errors import BusyError, ConflictError, CurveIoError, UnsupportedError
 from curve_py.linux.device_users import describe_users
 from curve_py.linux.programs import run_program
@@ -186,15 +186,13 @@ def _locked(device: str) -> Iterator[int]:
     """Keeps two processes from formatting at once. cryptsetup inherits the lock's descriptor,
     because it may outlive a caller that is killed.
     """
-    deadline = time.monotonic() + _LOCK_SECONDS
     with open(device, "rb", buffering=0) as file:
-        while True:
+        for _ in clock.attempts(_LOCK_SECONDS, 0.1):
             with contextlib.suppress(BlockingIOError):
                 fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 break
-            if time.monotonic() > deadline:
-                raise BusyError(f"Another process has locked {device}.", "Try again.")
-            time.sleep(0.1)
+        else:
+            raise BusyError(f"Another process has locked {device}.", "Try again.")
         yield file.fileno()
 
 

@@ -16,7 +16,7 @@ import pytest
 from csi_driver.failures import CsiError
 from csi_driver.mounter import commands
 from csi_driver.mounter.client import Mounter, MountError
-from csi_driver.mounter.mount_table import mounts_at
+from curve_py.linux.mount_table import mounts_at
 
 MIB = 1 << 20
 UUID = "6a1c0f7e-1111-5000-8000-00000000c511"

@@ -14,9 +14,9 @@ from collections.abc import Iterable
 
 from csi_driver.failures import unavailable
 from csi_driver.mounter.client import Mounter, MountError
-from csi_driver.mounter.mount_table import Mount, mounts_at
 from csi_driver.mounter.nfs import FILE_SYSTEM
 from csi_driver.request.handle import ShareHandle, parse_share_handle
+from curve_py.linux.mount_table import Mount, mounts_at
 from curve_py.proto import share_pb2 as pb
 
 _log = logging.getLogger(__name__)

@@ -19,7 +19,6 @@ from csi_driver.failures import (
     unavailable,
 )
 from csi_driver.mounter.client import Mounter
-from csi_driver.mounter.mount_table import Mount, mounts_apart_from
 from csi_driver.node.shares.mounts import mounts_of, owner_of, source_of, unmount_share
 from csi_driver.node.shares.stats import stats_of
 from csi_driver.node.shares.takeover_watch import TakeoverWatch
@@ -37,6 +36,7 @@ from csi_driver.share_records import (
 )
 from curve_py.client.agent import AsyncAgentClient
 from curve_py.errors import CurveTimeoutError
+from curve_py.linux.mount_table import Mount, mounts_apart_from
 from curve_py.proto import agent_pb2
 from curve_py.service.meta_client import AsyncMetaClient
 

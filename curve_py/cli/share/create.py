@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterable
 from typing import Annotated
 
 import typer
 
+from curve_py import clock
 from curve_py.addresses import source_address
 from curve_py.chart import by_place
 from curve_py.cli.options import (
@@ -122,13 +122,10 @@ def _find_servers(
         remedy = f"See {directory.log_file(SHARE_SERVER)}."
         if (local.state == "down" or not listed.servers_up) and local.ensure(*words):
             output.note("Started a share server on this machine.")
-    deadline = time.monotonic() + _HEARTBEAT_SECONDS
-    while not listed.servers_up:
-        if time.monotonic() > deadline:
-            raise UnavailableError("No share server is up, so no share was created.", remedy)
-        time.sleep(_POLL_SECONDS)
-        listed = shares.list()
-    return listed
+    for _ in clock.attempts(_HEARTBEAT_SECONDS, _POLL_SECONDS):
+        if listed.servers_up or (listed := shares.list()).servers_up:
+            return listed
+    raise UnavailableError("No share server is up, so no share was created.", remedy)
 
 
 def _own_addresses(servers: Iterable[str]) -> list[str]:

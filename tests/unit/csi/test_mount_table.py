@@ -7,7 +7,7 @@ import re
 from hypothesis import given
 from hypothesis import strategies as st
 
-from csi_driver.mounter.mount_table import (
+from curve_py.linux.mount_table import (
     Mount,
     lines_mentioning,
     mounts_apart_from,

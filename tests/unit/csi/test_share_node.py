@@ -14,13 +14,13 @@ import pytest
 
 from csi_driver.failures import CsiError
 from csi_driver.mounter.client import MountError
-from csi_driver.mounter.mount_table import Mount
 from csi_driver.node.shares import takeover_watch
 from csi_driver.node.shares.service import ShareNode
 from csi_driver.node.shares.takeover_watch import TakeoverWatch
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.request.handle import ShareHandle
 from curve_py.errors import UnavailableError
+from curve_py.linux.mount_table import Mount
 from curve_py.proto import agent_pb2
 
 UUID = "6a1c0f7e-1111-5000-8000-000000000511"

@@ -8,7 +8,6 @@ import grpc
 import pytest
 
 from csi_driver.failures import CsiError
-from csi_driver.mounter.mount_table import parse_mount_table
 from csi_driver.node.shares.mounts import mounts_of, owner_of, source_of
 from csi_driver.node.shares.stats import stats_of
 from csi_driver.proto import csi_pb2 as csi
@@ -17,6 +16,7 @@ from csi_driver.request.handle import Handle, ShareHandle, parse_handle, parse_s
 from csi_driver.request.nfs_options import address_options, nfs_options
 from csi_driver.request.parameters import DirectoryClass, parse_parameters
 from csi_driver.request.volume_request import context_of, parse_request
+from curve_py.linux.mount_table import parse_mount_table
 from curve_py.proto import share_pb2 as pb
 from metaserver.features.shares.commands.shares import DIRECTORY_LABELS_CHARACTERS_MAX
 

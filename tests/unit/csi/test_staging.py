@@ -11,12 +11,12 @@ import pytest
 
 from csi_driver.failures import CsiError
 from csi_driver.mounter.client import MountError
-from csi_driver.mounter.mount_table import Mount
 from csi_driver.node.devices import Devices
 from csi_driver.node.staging import Staging
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.request.capabilities import Access
 from csi_driver.request.handle import Handle
+from curve_py.linux.mount_table import Mount
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
 

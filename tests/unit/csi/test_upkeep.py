@@ -18,13 +18,13 @@ from prometheus_client import CollectorRegistry
 from csi_driver.failures import CsiError
 from csi_driver.in_flight import InFlight
 from csi_driver.mounter.client import MountError
-from csi_driver.mounter.mount_table import Mount
 from csi_driver.node.devices import Devices
 from csi_driver.node.growth import Growth
 from csi_driver.node.service import Node
 from csi_driver.node.upkeep import Upkeep
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.request.volume_request import LABEL_REQUEST
+from curve_py.linux.mount_table import Mount
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
 

@@ -22,6 +22,7 @@ class Mount:
     state: tuple[str, ...] = ()  # options of the file system, the same for all its mounts
     # The directory that it covers, by file system and path. Empty if the table lacks its parent.
     place: str = field(default="", compare=False)
+    mount_id: str = field(default="", compare=False)
 
     @property
     def read_only(self) -> bool:
@@ -55,6 +56,7 @@ def parse_mount_table(text: str) -> list[Mount]:
             fields[dash + 1],
             _unescaped(fields[dash + 2]),
             tuple(fields[dash + 3].split(",")) if len(fields) > dash + 3 else (),
+            mount_id=fields[0],
         )
         mounts.append((mount, fields[1]))
     return [_placed(mount, by_id.get(parent)) for mount, parent in mounts]
