@@ -116,10 +116,7 @@ class Upkeep:
                 except (CurveError, CsiError) as error:
                     _log.debug("volumes are looked at later", extra={"error": str(error)})
         finally:
-            tasks = self.tasks()
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            await supervisor.cancel(self.tasks())
 
     def tasks(self) -> list[asyncio.Task[None]]:
         """What is being done."""

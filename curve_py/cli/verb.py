@@ -32,12 +32,15 @@ _TIME = re.compile(r"[-+]?([0-9.]|(inf|nan)$)")
 
 NamesArgument = Annotated[list[str], typer.Argument(metavar="NAME...", show_default=False)]
 _Name = TypeVar("_Name", str, int)
+_Run = TypeVar("_Run", bound=Callable[..., None])
+_SHARED: dict[Callable[..., None], Callable[..., None]] = {}  # by `run`
 
 
 class Verb(typer.core.TyperCommand):
     """Refuses a command line of which a part would have no effect, before anything has changed."""
 
     title = ""  # like "volume create"
+    shared: Sequence[Any] = ()  # the options that `sharing` has added
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         if self.name in _REPLACING and not ctx.resilient_parsing:
@@ -65,6 +68,7 @@ class Verb(typer.core.TyperCommand):
         if self.title in QUESTIONS:
             yes, question = ctx.params.pop("yes"), QUESTIONS[self.title](ctx.params)
             output.confirm(question, yes=yes or not question)
+        ctx.obj = {each.name: ctx.params.pop(each.name) for each in self.shared}
         return super().invoke(ctx)
 
 
@@ -107,6 +111,16 @@ def _asking(yes: YesOption = False) -> None:
     """Only declares the option."""
 
 
+def sharing(options: Callable[..., None]) -> Callable[[_Run], _Run]:
+    """Gives a verb the parameters of `options`, after its argument. `ctx.obj` has their values."""
+
+    def note(run: _Run) -> _Run:
+        _SHARED[run] = options
+        return run
+
+    return note
+
+
 def _command(name: str, run: Callable[..., None], kind: type[Verb]) -> Any:
     verb = typer.Typer(add_completion=False, rich_markup_mode=None)
     verb.command(name, cls=kind)(run)
@@ -126,6 +140,8 @@ def command_of(noun: str, name: str, run: Callable[..., None], *, is_local: bool
         command.wants_running = directory.annotation is DirOption
         place = [each.name for each in command.params].index("dir") + 1
         command.params[place:place] = _command(name, _other_cluster, Verb).params
+    if run in _SHARED:
+        command.shared = command.params[1:1] = _command(name, _SHARED[run], Verb).params
     command.title = f"{noun} {name}".strip()
     if command.title in QUESTIONS:
         command.params += _command(name, _asking, Verb).params

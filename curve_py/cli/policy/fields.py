@@ -7,6 +7,7 @@ from typing import Annotated, Any
 
 import typer
 
+from curve_py.cli.backup.options import EncryptOption
 from curve_py.client import PolicyInfo
 from curve_py.durations import format_duration
 from curve_py.rules.health.policies import trouble_text
@@ -18,44 +19,55 @@ def _option(flags: str, metavar: str, text: str) -> Any:
     return typer.Option(*flags.split(), metavar=metavar, help=text, show_default=False)
 
 
-All = Annotated[bool, typer.Option("--all", help="Select all volumes.")]
-Pools = Annotated[
-    list[str] | None, _option("--pool", "NAME", "Select the volumes of this pool; repeatable.")
-]
-Namespaces = Annotated[
-    list[str] | None,
-    _option("--namespace -n", "NAME", "Select the claims of this namespace; repeatable."),
-]
-Labels = Annotated[
-    list[str] | None,
-    _option("--label -l", "KEY=VALUE", "Select by label; also KEY or KEY!=VALUE. Repeatable."),
-]
-At = Annotated[str | None, _option("--at", "HH:MM", "Run every day at this time.")]
-Cron = Annotated[str | None, _option("--cron", "LINE", "Run at the times of this cron line.")]
-Every = Annotated[str | None, _option("--every", "T", "Run at this interval, like 15m or 1h.")]
-Zone = Annotated[
-    str | None,
-    _option("--time-zone --timezone", "ZONE", "Like Europe/Berlin. A new policy uses UTC."),
-]
-Keep = Annotated[
-    int | None,
-    _option(
-        "--keep",
-        "N",
-        f"Snapshots to keep of each volume. A new policy keeps {POLICY_KEEP_DEFAULT}.",
-    ),
-]
-BackupTo = Annotated[
-    str | None, _option("--backup-to", "REPOSITORY", "Back each snapshot up to this name or URL.")
-]
-KeepBackups = Annotated[
-    int | None,
-    _option("--keep-backups", "N", "Backups to keep of each volume. The default is --keep."),
-]
-Rate = Annotated[str | None, _option("--rate", "S", "Limit of each backup, like 50MiB/s; 0: none.")]
-Verify = Annotated[
-    str | None, _option("--verify-every", "T", "Read a new backup back this often; 0: never.")
-]
+def settings(
+    all_volumes: Annotated[bool, typer.Option("--all", help="Select all volumes.")] = False,
+    pools: Annotated[
+        list[str] | None, _option("--pool", "NAME", "Select the volumes of this pool; repeatable.")
+    ] = None,
+    namespaces: Annotated[
+        list[str] | None,
+        _option("--namespace -n", "NAME", "Select the claims of this namespace; repeatable."),
+    ] = None,
+    labels: Annotated[
+        list[str] | None,
+        _option("--label -l", "KEY=VALUE", "Select by label; also KEY or KEY!=VALUE. Repeatable."),
+    ] = None,
+    at: Annotated[str | None, _option("--at", "HH:MM", "Run every day at this time.")] = None,
+    cron: Annotated[
+        str | None, _option("--cron", "LINE", "Run at the times of this cron line.")
+    ] = None,
+    every: Annotated[
+        str | None, _option("--every", "T", "Run at this interval, like 15m or 1h.")
+    ] = None,
+    time_zone: Annotated[
+        str | None,
+        _option("--time-zone --timezone", "ZONE", "Like Europe/Berlin. A new policy uses UTC."),
+    ] = None,
+    keep: Annotated[
+        int | None,
+        _option(
+            "--keep",
+            "N",
+            f"Snapshots to keep of each volume. A new policy keeps {POLICY_KEEP_DEFAULT}.",
+        ),
+    ] = None,
+    backup_to: Annotated[
+        str | None,
+        _option("--backup-to", "REPOSITORY", "Back each snapshot up to this name or URL."),
+    ] = None,
+    keep_backups: Annotated[
+        int | None,
+        _option("--keep-backups", "N", "Backups to keep of each volume. The default is --keep."),
+    ] = None,
+    rate: Annotated[
+        str | None, _option("--rate", "S", "Limit of each backup, like 50MiB/s; 0: none.")
+    ] = None,
+    verify_every: Annotated[
+        str | None, _option("--verify-every", "T", "Read a new backup back this often; 0: never.")
+    ] = None,
+    key_file: EncryptOption = None,
+) -> None:
+    """Only declares the options of `create` and `update`, named as in PolicyOptions."""
 
 
 def selector_text(policy: PolicyInfo) -> str:

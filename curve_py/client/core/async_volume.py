@@ -169,8 +169,7 @@ class AsyncVolume(VolumeBase):
 
     async def _close(self) -> None:
         await self._idle.wait()
-        self._watching.cancel()
-        await asyncio.gather(self._watching, return_exceptions=True)
+        await supervisor.cancel([self._watching])
         await asyncio.to_thread(self._node.close_volume, self._handle)
         if not self._lost:
             await run_async(self._connection.client, detach(self.attachment))

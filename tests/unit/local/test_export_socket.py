@@ -8,7 +8,6 @@ from types import SimpleNamespace
 import pytest
 
 from curve_py.errors import ConflictError
-from curve_py.export_control import export_socket
 from curve_py.export_control.export_socket import remove_dead_socket
 
 
@@ -34,7 +33,7 @@ def on_each_pause(monkeypatch, action):
         action()
 
     monkeypatch.setattr(
-        export_socket, "time", SimpleNamespace(sleep=sleep, monotonic=lambda: clock.now)
+        "curve_py.clock.source", SimpleNamespace(sleep=sleep, monotonic=lambda: clock.now)
     )
 
 
