@@ -25,7 +25,8 @@ from curve_py.errors import ConfigError, CurveError, UnsupportedError
 from curve_py.host_errors import explain
 from curve_py.proto.repository_pb2 import PutRepositoryRequest
 from curve_py.rules.cron import cron_meaning
-from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.findings import Finding
+from curve_py.rules.health.operator import reported
 from curve_py.rules.health.remedies import do, investigate, wait
 
 _log = logging.getLogger(__name__)
@@ -55,7 +56,7 @@ class Declarations:
         self._thread = threading.Thread()
         self._due = 0.0
         message = "The operator has not applied the chart's repositories and policies yet."
-        self._findings = [finding(_CODE, "", message, do(wait()))] * bool(repositories or policies)
+        self._findings = [reported(_CODE, "", message, do(wait()))] * bool(repositories or policies)
 
     def tend(self) -> list[Finding]:
         """Starts a pass if one is due, and returns the findings of the last one."""
@@ -197,4 +198,4 @@ def _reporting(found: list[Finding], noun: str, name: str, verb: str) -> Iterato
         return
     message = f"The chart's {noun} '{name}' cannot be {verb}. {cause}"
     remedy = investigate("remove that cause, or correct the chart's values")
-    found.append(finding(_CODE, f"{noun} {name}", message, do(remedy)))
+    found.append(reported(_CODE, f"{noun} {name}", message, do(remedy)))

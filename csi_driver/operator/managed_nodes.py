@@ -16,7 +16,8 @@ from csi_driver.operator.node_life import MANAGED_LABEL, NodeState
 from csi_driver.operator.places import Place
 from csi_driver.operator.release import Release
 from curve_py.errors import ConfigError, ConflictError
-from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.findings import Finding
+from curve_py.rules.health.operator import reported
 from curve_py.rules.health.remedies import do, investigate
 
 # The better choices come first: a class of a former in-tree driver may lack its CSI driver.
@@ -68,7 +69,7 @@ def findings(nodes: Mapping[str, NodeState], places: Sequence[Place]) -> list[Fi
         f"move the servers to network disks by the steps in {_GUIDE}, or accept the risk with the "
         f"chart's value acceptLocalDisks; label nodes that are never replaced {MANAGED_LABEL}=false"
     )
-    return [finding("data_on_managed_nodes", "", danger, do(investigate(remedy)))]
+    return [reported("data_on_managed_nodes", "", danger, do(investigate(remedy)))]
 
 
 def network_class(classes: Iterable[StorageClass]) -> str:

@@ -22,7 +22,8 @@ from csi_driver.operator.node_life import NodeState
 from csi_driver.operator.node_probe import AGENT, PLUGIN, ROLES, SERVERS
 from csi_driver.operator.places import SELECTED_NODE, Place, annotate
 from csi_driver.operator.release import COMPONENT_LABEL, Release, unless_gone
-from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.findings import Finding
+from curve_py.rules.health.operator import reported
 from curve_py.rules.health.remedies import do, investigate
 
 PATIENCE_SECONDS = 180.0  # a node that cannot be checked for so long counts as unfit
@@ -93,7 +94,7 @@ class NodeChecks:
             f"Curve, give it the label {_IGNORE_LABEL}=true"
         )
         return [
-            finding(
+            reported(
                 "node_unfit",
                 names[0],
                 f"Curve cannot use {fitness.listed(names)}: {problem}",

@@ -6,6 +6,7 @@ The metaservers decide; a test compares this table with their answers. Pure.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 
 from curve_py.access.key import Role
 
@@ -41,7 +42,12 @@ def can_run(role: Role, pool: str, command: str) -> bool:
 
 def remedy_for(role: Role, pool: str, remedy: str) -> str:
     """The remedy, which names an admin as the one to act if the key cannot."""
-    barred = [each for each in _COMMAND.findall(remedy) if not can_run(role, pool, each)]
-    if not barred or remedy.startswith("Ask an admin"):
+    if remedy.startswith("Ask an admin"):
         return remedy
-    return f"Ask an admin of the cluster, because your key may not run `{barred[0]}`. {remedy}"
+    return referral(role, pool, _COMMAND.findall(remedy)) + remedy
+
+
+def referral(role: Role, pool: str, commands: Iterable[str]) -> str:
+    """The sentence that precedes a remedy with these commands. Empty if the key can run them."""
+    barred = next((each for each in commands if not can_run(role, pool, each)), "")
+    return barred and f"Ask an admin of the cluster, because your key may not run `{barred}`. "

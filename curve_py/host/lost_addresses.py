@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from curve_py.discovery.host_layout import Layout
 from curve_py.errors import CurveError
 from curve_py.rules.health.findings import Finding, HealthReport, report_of
+from curve_py.rules.health.platforms import Site
 from curve_py.rules.health.services import lost_address
 from curve_py.user_files import read_toml
 from curve_py.volume_map import split_address
@@ -26,7 +27,7 @@ _KEYS = ("grpc_listen", "peer_listen", "data_listen", "admin_listen", "http_list
 def address_findings() -> list[Finding]:
     """Settings that this user cannot read give no finding."""
     lost = sorted(filter(_is_missing, set(_listen_addresses(Layout()))))
-    return [lost_address(socket.gethostname(), each) for each in lost]
+    return [Site().worded(lost_address(socket.gethostname(), each)) for each in lost]
 
 
 def with_lost_addresses(report: HealthReport) -> HealthReport:

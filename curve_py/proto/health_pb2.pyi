@@ -25,18 +25,22 @@ class HealthReport(_message.Message):
     def __init__(self, health: _Optional[str] = ..., findings: _Optional[_Iterable[_Union[HealthFinding, _Mapping]]] = ..., notices: _Optional[_Iterable[_Union[HealthFinding, _Mapping]]] = ...) -> None: ...
 
 class HealthFinding(_message.Message):
-    __slots__ = ("code", "severity", "subject", "message", "remedies")
+    __slots__ = ("code", "severity", "subject", "message", "remedies", "cause_code", "cause_subject")
     CODE_FIELD_NUMBER: _ClassVar[int]
     SEVERITY_FIELD_NUMBER: _ClassVar[int]
     SUBJECT_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     REMEDIES_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_CODE_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_SUBJECT_FIELD_NUMBER: _ClassVar[int]
     code: str
     severity: str
     subject: str
     message: str
     remedies: _containers.RepeatedCompositeFieldContainer[Remedy]
-    def __init__(self, code: _Optional[str] = ..., severity: _Optional[str] = ..., subject: _Optional[str] = ..., message: _Optional[str] = ..., remedies: _Optional[_Iterable[_Union[Remedy, _Mapping]]] = ...) -> None: ...
+    cause_code: str
+    cause_subject: str
+    def __init__(self, code: _Optional[str] = ..., severity: _Optional[str] = ..., subject: _Optional[str] = ..., message: _Optional[str] = ..., remedies: _Optional[_Iterable[_Union[Remedy, _Mapping]]] = ..., cause_code: _Optional[str] = ..., cause_subject: _Optional[str] = ...) -> None: ...
 
 class Remedy(_message.Message):
     __slots__ = ("condition", "text", "steps", "subjects")
@@ -63,6 +67,16 @@ class RemedyStep(_message.Message):
     argv: _containers.RepeatedScalarFieldContainer[str]
     host: str
     def __init__(self, action: _Optional[str] = ..., text: _Optional[str] = ..., subject: _Optional[str] = ..., argv: _Optional[_Iterable[str]] = ..., host: _Optional[str] = ...) -> None: ...
+
+class RecoveryNeed(_message.Message):
+    __slots__ = ("kind", "pool", "where")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    POOL_FIELD_NUMBER: _ClassVar[int]
+    WHERE_FIELD_NUMBER: _ClassVar[int]
+    kind: str
+    pool: str
+    where: str
+    def __init__(self, kind: _Optional[str] = ..., pool: _Optional[str] = ..., where: _Optional[str] = ...) -> None: ...
 
 class StoreLag(_message.Message):
     __slots__ = ("store_id", "unreached_count", "behind_count", "takes_no_orders")

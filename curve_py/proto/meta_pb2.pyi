@@ -1145,20 +1145,22 @@ class SchedulerPass(_message.Message):
     def __init__(self, at_ms: _Optional[int] = ..., decisions: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RecoveryProgress(_message.Message):
-    __slots__ = ("running", "queued", "left_bytes", "bytes_per_second", "seconds_left", "notes")
+    __slots__ = ("running", "queued", "left_bytes", "bytes_per_second", "seconds_left", "notes", "needs")
     RUNNING_FIELD_NUMBER: _ClassVar[int]
     QUEUED_FIELD_NUMBER: _ClassVar[int]
     LEFT_BYTES_FIELD_NUMBER: _ClassVar[int]
     BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
     SECONDS_LEFT_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
+    NEEDS_FIELD_NUMBER: _ClassVar[int]
     running: int
     queued: int
     left_bytes: int
     bytes_per_second: int
     seconds_left: int
     notes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, running: _Optional[int] = ..., queued: _Optional[int] = ..., left_bytes: _Optional[int] = ..., bytes_per_second: _Optional[int] = ..., seconds_left: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
+    needs: _containers.RepeatedCompositeFieldContainer[_health_pb2.RecoveryNeed]
+    def __init__(self, running: _Optional[int] = ..., queued: _Optional[int] = ..., left_bytes: _Optional[int] = ..., bytes_per_second: _Optional[int] = ..., seconds_left: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ..., needs: _Optional[_Iterable[_Union[_health_pb2.RecoveryNeed, _Mapping]]] = ...) -> None: ...
 
 class ListTasksRequest(_message.Message):
     __slots__ = ("header", "page")

@@ -44,10 +44,14 @@ def cluster(module_directory):
         running.start(metaservers=1, chunkservers=4)
         yield running
     finally:
-        for pid in processes_of(running.directory):
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
-        shutil.rmtree(running.directory, ignore_errors=True)
+        kill_all(running)
+
+
+def kill_all(running):
+    for pid in processes_of(running.directory):
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+    shutil.rmtree(running.directory, ignore_errors=True)
 
 
 @pytest.fixture
@@ -297,6 +301,26 @@ def test_many_volumes_are_searched_and_paged(page, client, count):
         expect(shown).to_have_text([name])
 
 
+def test_the_findings_are_shown_without_a_quorum(browser, module_directory):
+    own = RunningCluster(module_directory("quorum"))
+    try:
+        own.start(metaservers=3, chunkservers=3)
+        url = own.curve("dashboard")["url"]
+        others = [each.name for each in own.description.metaservers if each.http_address not in url]
+        with signed_in(browser, url) as page:
+            own.crash(*others)
+            for _ in ("the open page", "a page that has never had the status"):
+                expect(card(page, "Findings")).to_contain_text("The metaservers have no quorum")
+                expect(card(page, "Findings")).to_contain_text("the silent ones with curve up")
+                expect(page.get_by_role("banner")).to_contain_text("Error")
+                page.reload()
+            own.up()
+            expect(figure(page, "Health", "Disks up")).to_have_text("3 of 3")
+            expect(card(page, "Findings")).to_have_count(0)
+    finally:
+        kill_all(own)
+
+
 def test_the_open_page_follows_failures_and_recovery(page, cluster, client):
     """Comes last, because it removes a chunkserver."""
     client.volumes().create("spread", GIB, stripe_unit_bytes=MIB, stripe_count=16)
@@ -317,6 +341,8 @@ def test_the_open_page_follows_failures_and_recovery(page, cluster, client):
     expect(figure(page, "Health", "Disks up")).to_have_text("3 of 4")
     [down] = [each for each in client.health().findings if each.code == "chunkserver_down"]
     expect(card(page, "Health")).to_contain_text(down.remedy.replace("`", ""))
+    cause = card(page, "Health").get_by_role("listitem").filter(has_text="is down")
+    expect(cause.locator(".consequence", has_text="are degraded")).to_be_visible()
     expect(page.get_by_role("banner")).to_contain_text("Needs attention")
     page.locator(".signed-in").first.evaluate("name => name.prepend('long-name'.repeat(9))")
     page.set_viewport_size({"width": 1366 - 17, "height": 768})  # less a scroll bar

@@ -95,6 +95,7 @@ def test_health_names_two_machines_with_one_nqn(disk, client):
     [rivals] = eventually(lambda: disk.gateways.wait(disk.name).rival_hosts)
     assert (rivals.nqn, rivals.addresses) == (HOST_NQN, ("127.0.0.4", "127.0.0.5"))
     [found] = eventually(lambda: [f for f in client.health().findings if "nqn" in f.code])
+    assert (found.code, found.subject) == ("export_nqn_shared", disk.name)
     assert f"127.0.0.4 and 127.0.0.5 both use '{disk.name}' as host {HOST_NQN}" in found.message
     disk.hosts.close()
     eventually(lambda: not disk.gateways.wait(disk.name).rival_hosts)

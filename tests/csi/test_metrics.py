@@ -17,7 +17,8 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.local.ports import free_addresses
-from curve_py.rules.health.findings import CODES, finding, report_of
+from curve_py.rules.health.findings import CODES, report_of
+from curve_py.rules.health.operator import reported
 from curve_py.rules.health.remedies import do, wait
 from metaserver.features.gateways import metrics as gateway_metrics
 from metaserver.features.mirrors import metrics as mirror_metrics
@@ -109,7 +110,7 @@ def test_every_series_that_an_alert_selects_is_exported(pages):
     for spec in mirror_metrics.METRICS:
         states = [(["m", state][: len(spec.labels)], 0) for state in STATES]
         exported += spec.family(states).samples
-    every_finding = report_of(finding(code, "", "", do(wait())) for code in CODES)
+    every_finding = report_of(reported(code, "", "", do(wait())) for code in CODES)
     exported += (
         each for family in health_metrics.measure(every_finding) for each in family.samples
     )

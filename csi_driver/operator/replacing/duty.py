@@ -44,7 +44,8 @@ from csi_driver.operator.replacing.stores import NoRoomError, Stores
 from csi_driver.operator.replacing.successors import Successors, successor_of
 from csi_driver.operator.replacing.timers import Timers
 from curve_py.errors import ConflictError, CurveError, CurveTimeoutError, UnavailableError
-from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.findings import Finding
+from curve_py.rules.health.operator import reported
 from curve_py.rules.health.remedies import do, if_decided, investigate
 from curve_py.types import uuid_text
 
@@ -74,7 +75,7 @@ class Outcome:
 
 
 def _found_empty(place: Place) -> Finding:
-    return finding(
+    return reported(
         "node_replacement_waits",
         place.name,
         f"The server {place.name} does not start, because its directory on {place.node} is empty.",
@@ -205,7 +206,7 @@ class Replacements:
                 outcome.moving.append(f"{text} {cause}")
             else:
                 remedy = do(investigate("See that Pod's events, and the namespace's quotas."))
-                found = finding("node_replacement_waits", node, f"{text} {cause}", remedy)
+                found = reported("node_replacement_waits", node, f"{text} {cause}", remedy)
                 outcome.findings.append(found)
 
     def _take_turn(self, scene: Scene, view: View, place: Place) -> None:
@@ -409,7 +410,7 @@ class Replacements:
             )
             message = f"The operator cannot finish replacing the server {place.name}. {cause}"
             outcome.findings.append(
-                finding("node_replacement_waits", place.name, message, do(investigate(remedy)))
+                reported("node_replacement_waits", place.name, message, do(investigate(remedy)))
             )
         return is_on_its_way
 

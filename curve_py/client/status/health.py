@@ -1,8 +1,7 @@
 """The operations that collect what `curve health` and `curve status` judge.
 
-The leader runs `survey` and the rules (curve_py/rules/health). A client runs them itself if the
-leader is older than version 0.4.0, with only the RPCs of that leader's version. It imports
-them only then, because they take long to load.
+The leader runs `survey` and the rules (curve_py/rules/health). A client only explains why no leader
+gives a verdict. It imports those rules only then, because they take long to load.
 """
 
 from __future__ import annotations
@@ -12,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from curve_py.access.key import Role
-from curve_py.access.remedies import remedy_for
+from curve_py.access.remedies import referral
 from curve_py.chart import own_release
 from curve_py.client.access import security as security_operations
 from curve_py.client.access.keys import own_key
@@ -25,13 +24,11 @@ from curve_py.errors import (
     ForbiddenError,
     NotFoundError,
     UnavailableError,
-    UnsupportedError,
 )
-from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.health_pb2 import GetHealthRequest
 from curve_py.records.shares import ShareList
-from curve_py.rules.health.findings import Finding, HealthReport, report_of
+from curve_py.rules.health.findings import Finding, HealthReport
 from curve_py.rules.health.messages import health_report
 from curve_py.rules.health.space import is_used_up
 from curve_py.rules.health.survey import Survey
@@ -51,38 +48,35 @@ def check(addresses: Sequence[str]) -> Operation[HealthReport]:
         return (yield from verdict(_ANSWER_SECONDS))
     except CurveError as error:
         from curve_py.rules.health.diagnosis import not_permitted
-        from curve_py.rules.health.disks import metaserver_disk_findings
-        from curve_py.rules.health.kubernetes import site_of_nodes
         from curve_py.rules.health.losses import contradicted_metaservers
         from curve_py.rules.health.metaservers import not_served
+        from curve_py.rules.health.platforms import Site, site_of_nodes
+        from curve_py.rules.health.servers import metaserver_disk_findings
 
         if isinstance(error, ForbiddenError):
             with contextlib.suppress(CurveError):  # every role may ask this, but no revoked key
                 yield Rpc("GetClusterInfo", pb.GetClusterInfoRequest(), _RETRY_SECONDS)
-                return report_of([not_permitted(error.message)])
+                return Site().report([not_permitted(error.message)])
         nodes = yield from ask_nodes(addresses)
-        causes = [*metaserver_disk_findings(nodes), *contradicted_metaservers(nodes)]
-        site = site_of_nodes(nodes, own_release())
-        return report_of(map(site.worded, [not_served(error, nodes), *causes]))
+        faults = [*metaserver_disk_findings(nodes), *contradicted_metaservers(nodes)]
+        return site_of_nodes(nodes, own_release()).report([not_served(error, nodes), *faults])
 
 
 def verdict(timeout_seconds: float) -> Operation[HealthReport]:
     """Raises CurveError if no leader of the metaservers answers in time."""
+    # This short call finds the leader, so that the long one waits for no hung metaserver.
+    find_leader = Rpc("GetClusterInfo", pb.GetClusterInfoRequest(), timeout_seconds)
+    yield find_leader
     for _ in range(2):  # the leader may change during its evaluation
-        # This short call finds the leader, so that the long one waits for no hung metaserver.
-        cluster = yield Rpc("GetClusterInfo", pb.GetClusterInfoRequest(), timeout_seconds)
-        if not cluster.evaluates_health:
-            break
-        with contextlib.suppress(UnavailableError, CurveTimeoutError, UnsupportedError):
+        with contextlib.suppress(UnavailableError, CurveTimeoutError):
             answer = yield Rpc("GetHealth", GetHealthRequest(), _RETRY_SECONDS)
             return (yield from for_own_key(health_report(answer)))
-    from curve_py.rules.health.diagnosis import diagnose
+        yield find_leader
+    from curve_py.rules.health.diagnosis import unknown
+    from curve_py.rules.health.platforms import Site
 
-    found = yield from survey(timeout_seconds)
-    if cluster.evaluates_health:
-        cause = "The leader answers other calls, but twice gave no verdict."
-        found = replace(found, gaps={**found.gaps, "the cluster": cause})
-    return (yield from for_own_key(diagnose(found)))
+    cause = "The leader answers other calls, but twice gave no verdict."
+    return Site().report([unknown("the cluster", cause)])
 
 
 def for_own_key(report: HealthReport) -> Operation[HealthReport]:
@@ -91,16 +85,15 @@ def for_own_key(report: HealthReport) -> Operation[HealthReport]:
         return report
     try:
         key = yield from own_key(_RETRY_SECONDS)
-    except CurveError:  # metaservers without keys, or an election
+    except CurveError:  # an election
         return report
 
-    def told(found: Sequence[Finding]) -> tuple[Finding, ...]:
-        role = Role(key.role)
-        return tuple(
-            replace(each, remedy=remedy_for(role, key.pool, each.remedy)) for each in found
-        )
+    def told(found: Finding) -> Finding:
+        commands = (" ".join(s.argv[:3]) for each in found.remedies for s in each.steps if s.argv)
+        return replace(found, remedy=referral(Role(key.role), key.pool, commands) + found.remedy)
 
-    return replace(report, findings=told(report.findings), notices=told(report.notices))
+    findings, notices = map(told, report.findings), map(told, report.notices)
+    return replace(report, findings=tuple(findings), notices=tuple(notices))
 
 
 def survey(timeout_seconds: float, *, waits_for_elections: bool = True) -> Operation[Survey]:
@@ -121,25 +114,19 @@ def survey(timeout_seconds: float, *, waits_for_elections: bool = True) -> Opera
         """A missing detail is a finding of its own, and does not hide the others."""
         try:
             return (yield from operation)
-        except UnsupportedError:  # the leader's version has no such thing
-            return None
         except CurveError as error:
             gaps[name] = error.message
             return None
 
     tasks = yield from detail("the moves", _idle_tasks(status))
     copysets = yield from detail("the copysets on full stores", _copysets_on_full_stores(status))
-    scrubs = yield from detail("the scrubs", _scrubs_of_release(status))
-    shares, gateways, security = None, None, None
+    shares, gateways = None, None
     if status.share_count:
         shares = yield from detail("the shares", _shares())
     if status.gateway_count or status.export_count:
         gateways = yield from detail("the gateways", gateway_operations.list_all(_ANSWER_SECONDS))
-    if leader.version:  # 0.1.0 states none
-        security = yield from detail("the keyring", security_operations.status(_ANSWER_SECONDS))
-    return Survey(
-        status, nodes, tasks or (), copysets or (), scrubs or {}, shares, gateways, security, gaps
-    )
+    security = yield from detail("the keyring", security_operations.status(_ANSWER_SECONDS))
+    return Survey(status, nodes, tasks or (), copysets or (), shares, gateways, security, gaps)
 
 
 def ask_nodes(addresses: Sequence[str]) -> Operation[dict[str, pb.NodeStatus | CurveError]]:
@@ -175,17 +162,3 @@ def _shares() -> Operation[ShareList]:
             with contextlib.suppress(NotFoundError):  # it was deleted meanwhile
                 shares[index] = yield from share_operations.get(share.name, _ANSWER_SECONDS)
     return replace(listed, shares=tuple(shares))
-
-
-def _scrubs_of_release(status: pb.ClusterStatus) -> Operation[dict[bytes, common_pb2.ScrubStatus]]:
-    """Heartbeats of version 0.1.0 carry no scrub findings, so those stores are asked."""
-    stores = [
-        each.store_id
-        for each in status.chunkservers
-        if each.state == pb.CHUNKSERVER_STATE_UP and not each.HasField("scrub_findings")
-    ]
-    if not stores:
-        return {}
-    request = pb.ScrubStoresRequest(store_ids=stores)
-    answer = yield Rpc("ScrubStores", request, _ANSWER_SECONDS)
-    return {scrub.store_id: scrub for scrub in answer.stores}

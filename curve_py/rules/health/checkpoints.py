@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from curve_py.features import PRUNING
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Finding
-from curve_py.rules.health.remedies import Action, Remedy, do, if_decided, investigate, run, step
+from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Draft
+from curve_py.rules.health.remedies import Action, Advice, do, if_decided, investigate, run, step
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import about, disk_growth, store_id
 
@@ -16,7 +16,7 @@ _FULL_PERCENT = 99
 _RECORD_BYTES_MAX = 384 << 20  # of a store of 64 GiB or more
 
 
-def checkpoint_findings(survey: Survey) -> Iterator[Finding]:
+def checkpoint_findings(survey: Survey) -> Iterator[Draft]:
     for store in survey.stores_up:
         if not store.usage.record_bytes_max:
             continue
@@ -32,7 +32,7 @@ def checkpoint_findings(survey: Survey) -> Iterator[Finding]:
             yield about(store, "checkpoint_nearly_full", predicate, *_remedies(store, survey))
 
 
-def _remedies(store: pb.Chunkserver, survey: Survey) -> Iterator[Remedy]:
+def _remedies(store: pb.Chunkserver, survey: Survey) -> Iterator[Advice]:
     if not survey.status.features_enabled & PRUNING.bit:
         enable = run("feature enable", note="which drops the records of deleted ones")
         yield if_decided("all servers are upgraded and you will not downgrade", enable)

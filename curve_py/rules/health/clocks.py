@@ -1,4 +1,4 @@
-"""The finding about clocks that differ, and the first remedy for the servers that they shut out.
+"""The findings about clocks that differ, and the servers that they shut out.
 
 All offsets are measured against the leading metaserver. If most machines differ from it in the same
 direction, the finding names the leader's clock, and not theirs.
@@ -7,25 +7,20 @@ direction, the finding names the leader's clock, and not theirs.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
-from dataclasses import replace
+from collections.abc import Iterator
 from statistics import median_low
 from typing import NamedTuple
 
-from curve_py.rules.health.findings import Finding, finding
-from curve_py.rules.health.remedies import Condition, Remedy, do, investigate, otherwise
+from curve_py.rules.health.findings import Draft, finding
+from curve_py.rules.health.remedies import Advice, do, investigate, otherwise
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import some, store_id
 from curve_py.types import CLOCK_WINDOW_MS, uuid_text
 
-# The findings about a server that does not answer, which a clock can explain.
-_SILENCES = (
-    "chunkserver_cut_off",
-    "chunkserver_down",
-    "chunkserver_gone",
-    "chunkservers_unheard",
-    "metaserver_down",
-)
+
+class Clocks(NamedTuple):
+    findings: list[Draft]
+    shut_out: dict[str, str]  # for each server that is refused, the machine with the wrong clock
 
 
 class _Skew(NamedTuple):
@@ -35,8 +30,7 @@ class _Skew(NamedTuple):
     ahead_ms: int
 
 
-def with_clock_findings(survey: Survey, others: Iterable[Finding]) -> Iterator[Finding]:
-    """Adds the findings about clocks to `others`, and puts the clock first in their remedies."""
+def judge_clocks(survey: Survey) -> Clocks:
     leader = survey.status.leader
     skews = list(_skews(survey))
     outvoting = _outvoting(survey, skews)
@@ -44,28 +38,21 @@ def with_clock_findings(survey: Survey, others: Iterable[Finding]) -> Iterator[F
     for each in skews:
         if each not in outvoting:
             by_machine[each.machine].append(each)
-    wrong: dict[str, str] = {}  # for each server that is shut out, the machine with the wrong clock
+    found: list[Draft] = []
+    wrong: dict[str, str] = {}
     for machine, group in by_machine.items():
         owner = f"{machine} ({some([each.called for each in group])})"
         other = f"that of the leading metaserver {leader.grpc_address} on {leader.hostname}"
-        yield _skewed(machine, owner, median_low(each.ahead_ms for each in group), other)
+        found.append(_skewed(machine, owner, median_low(each.ahead_ms for each in group), other))
         wrong |= {each.subject: machine for each in group if _is_refused(each.ahead_ms)}
     if outvoting:
         owner = f"{leader.hostname} (the leading metaserver {leader.grpc_address})"
         other = f"those of {some(sorted({each.machine for each in outvoting}))}"
         ahead_ms = -median_low(each.ahead_ms for each in outvoting)
-        yield _skewed(leader.hostname, owner, ahead_ms, other)
+        found.append(_skewed(leader.hostname, owner, ahead_ms, other))
         if refused := [each.subject for each in outvoting if _is_refused(each.ahead_ms)]:
             wrong |= dict.fromkeys([leader.grpc_address, *refused], leader.hostname)
-    for found in others:
-        if found.code in _SILENCES and found.subject in wrong:
-            usual = (
-                otherwise(*each.steps) if each.condition == Condition.NONE else each
-                for each in found.remedies
-            )
-            yield replace(found, remedies=(_set_clock(wrong[found.subject]), *usual))
-        else:
-            yield found
+    return Clocks(found, wrong)
 
 
 def _skews(survey: Survey) -> Iterator[_Skew]:
@@ -95,7 +82,7 @@ def _is_refused(ahead_ms: int) -> bool:
     return abs(ahead_ms) > CLOCK_WINDOW_MS
 
 
-def _skewed(machine: str, owner: str, ahead_ms: int, other: str) -> Finding:
+def _skewed(machine: str, owner: str, ahead_ms: int, other: str) -> Draft:
     offset = f"{round(abs(ahead_ms) / 1000):,} s {'ahead of' if ahead_ms > 0 else 'behind'}"
     window = f"{CLOCK_WINDOW_MS // 1000} s"
     effect = f"That is more than {window}, so" if _is_refused(ahead_ms) else f"Beyond {window},"
@@ -104,10 +91,10 @@ def _skewed(machine: str, owner: str, ahead_ms: int, other: str) -> Finding:
         machine,
         f"The clock of {owner} is {offset} {other}. {effect} their services refuse each other's "
         "calls and count as down.",
-        _set_clock(machine),
-        otherwise(investigate("set the other clock")),
+        *clock_remedies(machine),
     )
 
 
-def _set_clock(machine: str) -> Remedy:
-    return do(investigate(f"set the clock of {machine}, and keep it synchronized with NTP"))
+def clock_remedies(machine: str) -> tuple[Advice, Advice]:
+    first = investigate(f"set the clock of {machine}, and keep it synchronized with NTP")
+    return do(first), otherwise(investigate("set the other clock"))

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import Finding, finding
+from curve_py.proto.health_pb2 import RecoveryNeed
+from curve_py.rules.health.findings import ABSENT, Draft, finding
 from curve_py.rules.health.remedies import (
     Action,
-    Remedy,
+    Advice,
     do,
     if_decided,
     investigate,
@@ -18,76 +18,81 @@ from curve_py.rules.health.remedies import (
     step,
     wait,
 )
-from curve_py.rules.health.space import more_capacity
+from curve_py.rules.health.space import more_capacity, short_of_space
 from curve_py.rules.health.survey import Survey
-from curve_py.rules.health.wording import copysets_of, some
+from curve_py.rules.health.wording import copysets_of, some, store_id
 from curve_py.rules.space import domain_at
 from curve_py.types import copyset_text
 
 _STALLED_SECONDS = 300
-# The scheduler's notes are sentences in every version. These endings say that a target is missing.
-_NEEDS_TARGET = re.compile(r"(add (one|a disk|chunkservers|or start one)|could take one)\.$")
-_NEEDS_DOMAIN = re.compile(r"pool '(.+)' needs a chunkserver (.*in a (zone|server) other than .+):")
-_NEEDS_SPACE = re.compile("no other has room|would stay below")
 
 
-def copyset_findings(survey: Survey) -> Iterator[Finding]:
+def copyset_findings(survey: Survey) -> Iterator[Draft]:
     for pool, condition in survey.pool_conditions():
-        if count := condition.copysets_cut_off:
-            yield finding(
-                "copysets_cut_off",
-                pool.name,
-                f"{copysets_of(count, pool)} have their leader or their majority on chunkservers "
-                "that run, but do not reach the leading metaserver. Attaches that need them wait. "
-                "Clients that reach their leaders go on with I/O.",
-                do(wait("until the other findings about their chunkservers are resolved")),
-            )
-        # Only a leader can rebuild a replica. In a pool of one or two, any failure leaves none.
-        unled_count = condition.copysets_without_leader + condition.copysets_cut_off
-        can_rebuild = condition.copysets_degraded > unled_count
-        back = "back or rebuilt, which `curve task list` shows" if can_rebuild else "back"
-        if count := condition.copysets_at_risk:
-            stopped = "have stopped or " if condition.copysets_without_leader else ""
-            yield finding(
-                "copysets_at_risk",
-                pool.name,
-                f"{copysets_of(count, pool)} are at risk: they {stopped}cannot bear another "
-                "failure.",
-                do(wait("for the missing replicas before you stop another chunkserver")),
-            )
-        if count := condition.copysets_degraded:
-            yield finding(
-                "copysets_degraded",
-                pool.name,
-                f"{copysets_of(count, pool)} are degraded.",
-                do(wait(f"until their replicas are {back}")),
-            )
+        stores = [store_id(each) for each in survey.stores_of(pool)]
+        for each in _of_pool(pool, condition):
+            yield each.due_to("copysets_lost", pool.name).due_to(ABSENT, *stores)
     yield from _recovery(survey)
 
 
-def _unblocking(note: str, survey: Survey) -> list[Remedy]:
-    if not _NEEDS_TARGET.search(note):
+def _of_pool(pool: pb.Pool, condition: pb.PoolCondition) -> Iterator[Draft]:
+    if count := condition.copysets_cut_off:
+        yield finding(
+            "copysets_cut_off",
+            pool.name,
+            f"{copysets_of(count, pool)} have their leader or their majority on chunkservers "
+            "that run, but do not reach the leading metaserver. Attaches that need them wait. "
+            "Clients that reach their leaders go on with I/O.",
+            do(wait("until the other findings about their chunkservers are resolved")),
+        )
+    if count := condition.copysets_at_risk:
+        stopped = "have stopped or " if condition.copysets_without_leader else ""
+        yield finding(
+            "copysets_at_risk",
+            pool.name,
+            f"{copysets_of(count, pool)} are at risk: they {stopped}cannot bear another failure.",
+            do(wait("for the missing replicas before you stop another chunkserver")),
+        )
+    if count := condition.copysets_degraded:
+        # Only a leader can rebuild a replica. In a pool of one or two, any failure leaves none.
+        can_rebuild = count > condition.copysets_without_leader + condition.copysets_cut_off
+        back = "back or rebuilt, which `curve task list` shows" if can_rebuild else "back"
+        message = f"{copysets_of(count, pool)} are degraded."
+        remedy = do(wait(f"until their replicas are {back}"))
+        yield finding("copysets_degraded", pool.name, message, remedy)
+
+
+def _obstacle(note: str, need: RecoveryNeed, survey: Survey) -> Draft:
+    remedies = _unblocking(need, survey)
+    found = finding("recovery_stalled", "", note[:1].upper() + note[1:], *remedies)
+    pools = [each for each in survey.status.pools if need.pool in ("", each.name)]
+    if need.kind == "space":
+        return short_of_space(found, pools)
+    stores = (each for pool in pools for each in survey.stores_of(pool))
+    away = (each for each in stores if each.state != pb.CHUNKSERVER_STATE_UP)
+    return found.due_to(ABSENT, *map(store_id, away))
+
+
+def _unblocking(need: RecoveryNeed, survey: Survey) -> list[Advice]:
+    if not need.kind:
         return [
             do(wait("until the other findings are resolved")),
             otherwise(investigate("remove that obstacle; see `curve task list`")),
         ]
-    add = step(Action.ADD_CHUNKSERVER, "that can take the replicas")
-    if _NEEDS_SPACE.search(note):
+    add = step(Action.ADD_CHUNKSERVER, need.where or "that can take the replicas", need.pool)
+    if need.kind == "space":
         add = more_capacity(survey)
-    last = []
-    if found := _NEEDS_DOMAIN.search(note):
-        name, where, level = found.groups()
-        add = step(Action.ADD_CHUNKSERVER, where, name)
-        last = _accepting_less(name, level, survey)
+    last = _accepting_less(need.pool, survey)
     if len(survey.stores_up) == len(survey.stores):
         return [do(add), *last]
     back = do(wait("until the chunkservers that other findings name are back"))
     return [back, otherwise(add), *last]
 
 
-def _accepting_less(name: str, level: str, survey: Survey) -> list[Remedy]:
+def _accepting_less(name: str, survey: Survey) -> list[Advice]:
     """The widest narrower failure domain with which the pool can be rebuilt, if there is one."""
     for pool in (each for each in survey.status.pools if each.name == name):
+        level = pool.failure_domain
         stores = [
             each
             for each in survey.stores_up
@@ -101,14 +106,10 @@ def _accepting_less(name: str, level: str, survey: Survey) -> list[Remedy]:
     return []
 
 
-def _recovery(survey: Survey) -> Iterator[Finding]:
-    for note in survey.status.recovery.notes:
-        yield finding(
-            "recovery_stalled",
-            "",
-            note[:1].upper() + note[1:],
-            *_unblocking(note, survey),
-        )
+def _recovery(survey: Survey) -> Iterator[Draft]:
+    recovery = survey.status.recovery
+    for note, need in zip(recovery.notes, recovery.needs, strict=True):
+        yield _obstacle(note, need, survey)
     started_before_ms = survey.now_ms - 1000 * _STALLED_SECONDS
     stalled = [task for task in survey.idle_tasks if task.started_at_ms < started_before_ms]
     if stalled:

@@ -2,28 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
+from dataclasses import replace
 
 from curve_py.proto.health_pb2 import DeviceTrouble
-from curve_py.rules.health.findings import Finding, finding
-from curve_py.rules.health.remedies import do, if_decided, investigate, placed, run
+from curve_py.proto.meta_pb2 import ClusterStatus
+from curve_py.rules.health.findings import Draft, finding
+from curve_py.rules.health.remedies import after_plan, do, if_decided, investigate, placed, run
 
 
-def device_findings(troubles: Iterable[DeviceTrouble]) -> Iterator[Finding]:
-    rules = {
-        DeviceTrouble.KIND_LOST: _lost,
-        DeviceTrouble.KIND_MISSING: _missing,
-        DeviceTrouble.KIND_WAITING: _waiting,
-        DeviceTrouble.KIND_SILENT: _silent,
-    }
-    return (rules[each.kind](each) for each in troubles if each.kind in rules)
+def device_findings(status: ClusterStatus) -> Iterator[Draft]:
+    for each in status.device_troubles:
+        if each.kind == DeviceTrouble.KIND_LOST:
+            yield _lost(each)
+        elif each.kind == DeviceTrouble.KIND_MISSING:
+            yield _missing(each)
+        elif each.kind in (DeviceTrouble.KIND_WAITING, DeviceTrouble.KIND_SILENT):
+            found = _silent(each) if each.kind == DeviceTrouble.KIND_SILENT else _waiting(each)
+            plan = status.operator_report.plans.failovers.get(each.node_id, "")
+            yield replace(found, remedies=(*after_plan(plan, *found.remedies),))
 
 
 def _subject(trouble: DeviceTrouble) -> str:
     return f"{trouble.node_id}/{trouble.volume_name}"
 
 
-def _lost(trouble: DeviceTrouble) -> Finding:
+def _lost(trouble: DeviceTrouble) -> Draft:
     name, node = trouble.volume_name, trouble.node_id
     return finding(
         "device_lost",
@@ -44,7 +48,7 @@ def _lost(trouble: DeviceTrouble) -> Finding:
     )
 
 
-def _missing(trouble: DeviceTrouble) -> Finding:
+def _missing(trouble: DeviceTrouble) -> Draft:
     name, node = trouble.volume_name, trouble.node_id
     return finding(
         "device_missing",
@@ -70,7 +74,7 @@ def _missing(trouble: DeviceTrouble) -> Finding:
     )
 
 
-def _waiting(trouble: DeviceTrouble) -> Finding:
+def _waiting(trouble: DeviceTrouble) -> Draft:
     return finding(
         "device_not_served",
         _subject(trouble),
@@ -80,7 +84,7 @@ def _waiting(trouble: DeviceTrouble) -> Finding:
     )
 
 
-def _silent(trouble: DeviceTrouble) -> Finding:
+def _silent(trouble: DeviceTrouble) -> Draft:
     name, node = trouble.volume_name, trouble.node_id
     detach = run("volume detach", name, "--attachment", str(trouble.attachment_id))
     if trouble.has_other_agent and not trouble.on_kubernetes:
@@ -111,4 +115,4 @@ def _silent(trouble: DeviceTrouble) -> Finding:
             ),
             detach,
         ),
-    )
+    ).due_to("host_down", node)

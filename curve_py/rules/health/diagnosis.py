@@ -1,7 +1,6 @@
 """Applies the rules of every subject to a survey, and gives the verdict.
 
-Clients also run these rules on the answers of older metaservers, so a field that an older version
-lacks must never cause a finding. Does no I/O; any thread.
+The rules give drafts, causes.py links them, and platforms.py words them. Does no I/O; any thread.
 """
 
 from __future__ import annotations
@@ -9,33 +8,33 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from curve_py.rules.health.checkpoints import checkpoint_findings
-from curve_py.rules.health.clocks import with_clock_findings
+from curve_py.rules.health.clocks import judge_clocks
 from curve_py.rules.health.copysets import copyset_findings
 from curve_py.rules.health.devices import device_findings
-from curve_py.rules.health.disks import disk_findings
 from curve_py.rules.health.features import feature_findings
-from curve_py.rules.health.findings import Finding, HealthReport, finding, report_of
+from curve_py.rules.health.findings import Draft, HealthReport, finding
 from curve_py.rules.health.gateways import gateway_findings
-from curve_py.rules.health.kubernetes import site_of
-from curve_py.rules.health.lags import lag_findings
 from curve_py.rules.health.limits import limit_findings
 from curve_py.rules.health.losses import loss_findings
 from curve_py.rules.health.memory import memory_findings
 from curve_py.rules.health.metaservers import metaserver_findings
 from curve_py.rules.health.migrations import migration_findings
 from curve_py.rules.health.mirrors import mirror_findings
-from curve_py.rules.health.operator import operator_findings
+from curve_py.rules.health.operator import operator_findings, reported_findings
+from curve_py.rules.health.platforms import site_of
 from curve_py.rules.health.policies import policy_findings
 from curve_py.rules.health.pools import pool_findings
 from curve_py.rules.health.quorum import quorum_findings
 from curve_py.rules.health.remedies import do, investigate, otherwise, wait
 from curve_py.rules.health.scrubs import scrub_findings
 from curve_py.rules.health.security import security_findings
+from curve_py.rules.health.servers import server_findings
 from curve_py.rules.health.services import service_findings
 from curve_py.rules.health.shares import share_findings
 from curve_py.rules.health.snapshots import snapshot_findings
 from curve_py.rules.health.space import space_findings
 from curve_py.rules.health.stalls import stall_findings
+from curve_py.rules.health.stores import store_findings
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.transfers import transfer_findings
 from curve_py.rules.health.trash import trash_findings
@@ -43,10 +42,11 @@ from curve_py.rules.health.unreadable import unreadable_findings
 
 
 def diagnose(survey: Survey) -> HealthReport:
-    return report_of(map(site_of(survey).worded, with_clock_findings(survey, _findings(survey))))
+    reported = reported_findings(survey.status.operator_report)
+    return site_of(survey).report(_findings(survey), reported)
 
 
-def unknown(what: str, cause: str) -> Finding:
+def unknown(what: str, cause: str) -> Draft:
     """Missing evidence is a finding, because it may hide any other."""
     return finding(
         "health_unknown",
@@ -57,7 +57,7 @@ def unknown(what: str, cause: str) -> Finding:
     )
 
 
-def not_permitted(refusal: str) -> Finding:
+def not_permitted(refusal: str) -> Draft:
     """For a valid key whose role may not read the health, such as that of a node."""
     return finding(
         "health_unknown",
@@ -67,14 +67,16 @@ def not_permitted(refusal: str) -> Finding:
     )
 
 
-def _findings(survey: Survey) -> Iterator[Finding]:
+def _findings(survey: Survey) -> Iterator[Draft]:
     yield from (unknown(*gap) for gap in survey.gaps.items())
+    clocks = judge_clocks(survey)
+    yield from clocks.findings
+    yield from server_findings(survey, clocks)
+    yield from store_findings(survey)
     yield from checkpoint_findings(survey)
     yield from copyset_findings(survey)
-    yield from device_findings(survey.status.device_troubles)
-    yield from disk_findings(survey)
+    yield from device_findings(survey.status)
     yield from feature_findings(survey)
-    yield from lag_findings(survey)
     yield from limit_findings(survey.status.near_limits)
     yield from loss_findings(survey)
     yield from memory_findings(survey)

@@ -12,7 +12,7 @@ from itertools import islice
 
 from curve_py.features import EXPLICIT_FEATURES, FEATURES, GUARDS, NEWEST_LOG, PRUNING, Feature
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import if_decided, run
 from curve_py.rules.health.survey import Survey
 from curve_py.version import UNREPORTED_VERSION
@@ -48,7 +48,7 @@ def feature_states(survey: Survey) -> list[FeatureState]:
     return states
 
 
-def feature_findings(survey: Survey) -> Iterator[Finding]:
+def feature_findings(survey: Survey) -> Iterator[Draft]:
     """One notice is enough, because its remedy enables all features."""
     for subject, sentence in islice(_unused(survey), 1):
         remedy = if_decided("you are sure that you will not downgrade", run("feature enable"))

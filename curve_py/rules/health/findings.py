@@ -5,12 +5,12 @@ Invariant: a released code keeps its meaning. docs/reference/health.md is genera
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from itertools import groupby, islice
 
-from curve_py.rules.health.remedies import Remedy, sentences
+from curve_py.rules.health.remedies import Advice, Remedy
 from curve_py.types import CLOCK_SKEW_MS
 
 NEARLY_FULL_PERCENT = 85
@@ -23,6 +23,7 @@ UNREACHED_SECONDS = 6  # a stopped chunkserver counts as down before that
 LAGGING_SECONDS = 20
 FINDINGS_PER_CODE_MAX = 500  # so that a report fits into one message
 MIRROR_LAG_INTERVALS, MIRROR_GRACE_SECONDS = 3, 15
+ABSENT = "absent"  # the effect of a finding whose server does not serve all its replicas
 
 
 class Severity(StrEnum):
@@ -103,6 +104,7 @@ CODES: dict[str, tuple[Severity, str]] = {
         _WARN,
         "A second copy of a service runs, as on a cloned host, and is refused.",
     ),
+    "host_down": (_WARN, "Several services of a host are silent, and none is heard."),
     "metaserver_down": (_WARN, "A metaserver does not answer."),
     "metaserver_cut_off": (_WARN, "A metaserver answers, but knows no leader."),
     "metaserver_lagging": (
@@ -289,6 +291,27 @@ class Finding:
     message: str
     remedy: str  # the sentences of `remedies`
     remedies: tuple[Remedy, ...] = ()  # alternatives, the harmless one first
+    cause_code: str = ""  # of the finding that explains it
+    cause_subject: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Draft:
+    """A finding as a rule states it, before its cause is chosen and its remedies are worded."""
+
+    code: str
+    subject: str
+    message: str
+    remedies: tuple[Advice, ...]
+    causes: tuple[tuple[str, str], ...] = ()  # each a code or an effect, and its subject
+    effect: str = ""  # a name under which other rules refer to it, whatever its code
+
+    def due_to(self, code: str, *subjects: str) -> Draft:
+        """Adds possible causes. An earlier one is preferred, and none may lead back here."""
+        return replace(self, causes=(*self.causes, *((code, each) for each in subjects)))
+
+    def causing(self, effect: str) -> Draft:
+        return replace(self, effect=effect)
 
 
 @dataclass(frozen=True, slots=True)
@@ -298,14 +321,27 @@ class HealthReport:
     notices: tuple[Finding, ...] = ()  # worth knowing, but without weight for the verdict
 
 
-def finding(code: str, subject: str, message: str, first: Remedy, *others: Remedy) -> Finding:
-    remedies = (first, *others)
-    return Finding(code, CODES[code][0], subject, message, sentences(remedies), remedies)
+def finding(code: str, subject: str, message: str, *remedies: Advice) -> Draft:
+    return Draft(code, subject, message, remedies)
+
+
+def by_cause(findings: Sequence[Finding]) -> list[list[Finding]]:
+    """Each cause followed by its consequences, in the order of the worst finding of each list."""
+    groups: dict[object, list[Finding]] = {}
+    named = {(each.cause_code, each.cause_subject) for each in findings}
+    for index, each in enumerate(findings):
+        if each.cause_code:
+            groups.setdefault((each.cause_code, each.cause_subject), []).append(each)
+        else:
+            key = (each.code, each.subject)
+            groups.setdefault(key if key in named else index, []).insert(0, each)
+            named.discard(key)
+    return list(groups.values())
 
 
 def report_of(findings: Iterable[Finding]) -> HealthReport:
-    order = {code: index for index, code in enumerate(CODES)}
-    ordered = sorted(findings, key=lambda each: (each.severity is not _ERROR, order[each.code]))
+    order = {code: index for index, code in enumerate(CODES)}  # a later leader may have more
+    ordered = sorted(findings, key=lambda f: (f.severity is not _ERROR, order.get(f.code, 0)))
     groups = groupby(ordered, key=lambda each: each.code)
     ordered = [each for _, group in groups for each in islice(group, FINDINGS_PER_CODE_MAX)]
     found = tuple(each for each in ordered if each.severity is not Severity.OK)

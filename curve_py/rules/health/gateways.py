@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from curve_py.records.gateways import ExportInfo, ExportPathInfo, GatewayList
-from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import (
     Action,
-    Remedy,
+    Advice,
     do,
     if_decided,
     investigate,
@@ -21,7 +21,7 @@ from curve_py.rules.health.remedies import (
 )
 
 
-def gateway_findings(listed: GatewayList, *, is_one_machine: bool) -> Iterator[Finding]:
+def gateway_findings(listed: GatewayList, *, is_one_machine: bool) -> Iterator[Draft]:
     """A cluster on one machine cannot outlive that machine, so one gateway is enough there."""
     for gateway in listed.gateways:
         if gateway.state == "down":
@@ -31,7 +31,7 @@ def gateway_findings(listed: GatewayList, *, is_one_machine: bool) -> Iterator[F
                 f"Gateway {gateway.name} ({gateway.address}) is down.",
                 do(step(Action.START, "it", gateway.name)),
                 if_decided("it is gone for good", run("gateway remove", gateway.name)),
-            )
+            ).due_to("host_down", gateway.name)
     for export in listed.exports:
         if export.problem:
             yield finding(
@@ -51,7 +51,7 @@ def gateway_findings(listed: GatewayList, *, is_one_machine: bool) -> Iterator[F
             yield from _redundancy(export)
 
 
-def _lost_host(export: ExportInfo) -> Finding:
+def _lost_host(export: ExportInfo) -> Draft:
     first, *others = export.lost_hosts
     return finding(
         "export_host_lost",
@@ -63,7 +63,7 @@ def _lost_host(export: ExportInfo) -> Finding:
     )
 
 
-def _shared_nqn(export: ExportInfo) -> Finding:
+def _shared_nqn(export: ExportInfo) -> Draft:
     rivals = export.rival_hosts[0]
     return finding(
         "export_nqn_shared",
@@ -79,7 +79,7 @@ def _shared_nqn(export: ExportInfo) -> Finding:
     )
 
 
-def _standby_used(export: ExportInfo, path: ExportPathInfo) -> Finding:
+def _standby_used(export: ExportInfo, path: ExportPathInfo) -> Draft:
     return finding(
         "export_standby_used",
         export.name,
@@ -93,14 +93,14 @@ def _standby_used(export: ExportInfo, path: ExportPathInfo) -> Finding:
     )
 
 
-def _reconnect(export: ExportInfo) -> Remedy:
+def _reconnect(export: ExportInfo) -> Advice:
     return do(
         run("gateway show", export.name),
         investigate("check that host's network and run the shown commands there"),
     )
 
 
-def _redundancy(export: ExportInfo) -> Iterator[Finding]:
+def _redundancy(export: ExportInfo) -> Iterator[Draft]:
     usable = [path for path in export.paths if path.state not in ("down", "failed")]
     if len(usable) < 2:
         yield finding(
@@ -114,7 +114,7 @@ def _redundancy(export: ExportInfo) -> Iterator[Finding]:
                     "$text (the chart's value gateways.replicas)",
                 ),
             ),
-        )
+        ).due_to("gateway_down", *(path.gateway for path in export.paths))
     elif export.ready:
         hosts = {host for path in usable for host in path.connected_hosts}
         for path in usable:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import do, if_decided, investigate, run
 from curve_py.types import CLONES_END_AT
 
@@ -35,7 +35,7 @@ _KINDS = {
 }
 
 
-def limit_findings(near_limits: Iterable[pb.NearLimit]) -> Iterator[Finding]:
+def limit_findings(near_limits: Iterable[pb.NearLimit]) -> Iterator[Draft]:
     for near in near_limits:
         unknown = ("The object", near.kind, "upgrade this program for advice")
         noun, counted, advice = _KINDS.get(near.kind, unknown)

@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from curve_py.chart import RECOVERING
 from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import (
-    REVERT_NOTICE_HOURS,
-    Finding,
-    finding,
-)
+from curve_py.rules.health.findings import ABSENT, REVERT_NOTICE_HOURS, Draft, finding
 from curve_py.rules.health.remedies import (
     Action,
-    Remedy,
+    Advice,
     RemedyStep,
     do,
     if_decided,
@@ -27,13 +23,7 @@ from curve_py.rules.health.remedies import (
     wait,
 )
 from curve_py.rules.health.survey import Survey
-from curve_py.rules.health.wording import (
-    about,
-    copysets_of,
-    counted,
-    short_id,
-    store_id,
-)
+from curve_py.rules.health.wording import about, copysets_of, counted, short_id, store_id
 from curve_py.types import uuid_text
 
 _REVERTED = "came back in an earlier state, as from an old disk snapshot"
@@ -44,7 +34,7 @@ _WENT_ON = (
 _RECOVER = run("copyset recover --accept-loss")
 
 
-def loss_findings(survey: Survey) -> Iterator[Finding]:
+def loss_findings(survey: Survey) -> Iterator[Draft]:
     yield from (_majority_reverted(each, survey) for each in survey.stores if each.endangered_count)
     for store in survey.stores_up:
         yield from _lost_writes(store, survey)
@@ -64,10 +54,10 @@ def loss_findings(survey: Survey) -> Iterator[Finding]:
             "Too few stores have a current copy of the metadata, so the loss of all metaservers "
             f"could undo changes. {trouble}",
             do(investigate("check that chunkserver, or add larger stores if the copy is too big")),
-        )
+        ).due_to(ABSENT, *_away(survey.stores))
 
 
-def giving_up(store: pb.Chunkserver, survey: Survey) -> Remedy:
+def giving_up(store: pb.Chunkserver, survey: Survey) -> Advice:
     """The last remedy of every finding about a store that does not serve."""
     removal = run("chunkserver remove --lost", short_id(store))
     if store.store_id in survey.status.losses.irreplaceable_store_ids:
@@ -83,7 +73,7 @@ def giving_up(store: pb.Chunkserver, survey: Survey) -> Remedy:
     return if_lost([store_id(store)], removal, placed(None, successor))
 
 
-def _lost_copysets(pool: pb.Pool, lost: pb.LossSummary.LostCopysets, survey: Survey) -> Finding:
+def _lost_copysets(pool: pb.Pool, lost: pb.LossSummary.LostCopysets, survey: Survey) -> Draft:
     new_store = [] if survey.stores else [step(Action.ADD_CHUNKSERVER)]
     recovery = _await_survivors(survey) or _RECOVER
     return finding(
@@ -95,13 +85,13 @@ def _lost_copysets(pool: pb.Pool, lost: pb.LossSummary.LostCopysets, survey: Sur
     )
 
 
-def _without_leader(pool: pb.Pool, count: int, survey: Survey) -> Finding:
+def _without_leader(pool: pb.Pool, count: int, survey: Survey) -> Draft:
     stores = survey.stores_of(pool)
     remedies = [do(wait("until the other findings about their chunkservers are resolved"))]
     if stores and all(each.state == pb.CHUNKSERVER_STATE_UP for each in stores):
         links = (step(Action.REPAIR_NETWORK, "between them", store_id(each)) for each in stores)
         remedies.append(otherwise(*links))
-    return finding(
+    found = finding(
         "copysets_without_leader",
         pool.name,
         f"{copysets_of(count, pool)} have no leader. Their I/O waits, as do attaches that reach "
@@ -109,6 +99,11 @@ def _without_leader(pool: pb.Pool, count: int, survey: Survey) -> Finding:
         *remedies,
         otherwise(investigate("see what `curve copyset recover` says about them")),
     )
+    return found.due_to("copysets_lost", pool.name).due_to(ABSENT, *_away(stores))
+
+
+def _away(stores: Iterable[pb.Chunkserver]) -> list[str]:
+    return [store_id(each) for each in stores if each.state != pb.CHUNKSERVER_STATE_UP]
 
 
 def _await_survivors(survey: Survey) -> RemedyStep | None:
@@ -120,7 +115,7 @@ def _await_survivors(survey: Survey) -> RemedyStep | None:
     return wait(f"until chunkserver {names} is up or removed, because a recovery needs its answer")
 
 
-def _majority_reverted(chunkserver: pb.Chunkserver, survey: Survey) -> Finding:
+def _majority_reverted(chunkserver: pb.Chunkserver, survey: Survey) -> Draft:
     subject = store_id(chunkserver)
     # Old disks that have run together hold marks of each other. A current disk lacks such a mark,
     # and would count as reverted too if it met one of them.
@@ -143,10 +138,10 @@ def _majority_reverted(chunkserver: pb.Chunkserver, survey: Survey) -> Finding:
             ),
             disks="that disk is",
         ),
-    )
+    ).causing(ABSENT)
 
 
-def _lost_writes(chunkserver: pb.Chunkserver, survey: Survey) -> Iterator[Finding]:
+def _lost_writes(chunkserver: pb.Chunkserver, survey: Survey) -> Iterator[Draft]:
     if chunkserver.contradicted_count:
         waiting = _await_survivors(survey)
         yield about(
@@ -159,16 +154,17 @@ def _lost_writes(chunkserver: pb.Chunkserver, survey: Survey) -> Iterator[Findin
                 "that of this chunkserver is to be kept",
                 waiting or run("copyset recover --accept-loss --keep", short_id(chunkserver)),
             ),
-        )
+        ).causing(ABSENT)
     damaged = chunkserver.damaged_count - chunkserver.contradicted_count
     if damaged:
-        yield about(
+        found = about(
             chunkserver,
             "chunkserver_damaged",
             f"has {counted(damaged, 'damaged replica')}",
             do(wait("with the other chunkservers up, so that they can restore the data")),
             otherwise(investigate("check its disk", store_id(chunkserver))),
         )
+        yield found.causing(ABSENT).due_to("store_reverted", found.subject)
     is_recent = survey.now_ms - chunkserver.reverted_at_ms < REVERT_NOTICE_HOURS * 3_600_000
     if is_recent and damaged:
         yield about(
@@ -191,7 +187,7 @@ def _lost_writes(chunkserver: pb.Chunkserver, survey: Survey) -> Iterator[Findin
 
 def contradicted_metaservers(
     nodes: Mapping[str, pb.NodeStatus | CurveError], is_leader_behind: bool = False
-) -> Iterator[Finding]:
+) -> Iterator[Draft]:
     """Also for a client that no leader answers."""
     for address in _contradicted(nodes):
         choices = [
@@ -216,7 +212,7 @@ def _contradicted(nodes: Mapping[str, pb.NodeStatus | CurveError]) -> list[str]:
     return [a for a, node in nodes.items() if isinstance(node, pb.NodeStatus) and node.contradicted]
 
 
-def _metadata_reverted(survey: Survey) -> Finding:
+def _metadata_reverted(survey: Survey) -> Draft:
     ahead = _contradicted(survey.nodes)
     running = [
         a for a, n in survey.nodes.items() if isinstance(n, pb.NodeStatus) and a not in ahead

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import Finding
+from curve_py.rules.health.findings import Draft
 from curve_py.rules.health.remedies import Action, do, investigate, otherwise, placed, step
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import about, counted, store_id
@@ -13,14 +13,14 @@ from curve_py.rules.memory_budget import MemoryBudget, tightest_budgets
 from curve_py.sizes import format_size
 
 
-def memory_findings(survey: Survey) -> Iterator[Finding]:
+def memory_findings(survey: Survey) -> Iterator[Draft]:
     stores = survey.stores_up
     budgets = tightest_budgets({c.store_id: (c.capacity_bytes, c.memory) for c in stores})
     for store in stores:
         yield from _memory(store, budgets.get(store.store_id))
 
 
-def _memory(chunkserver: pb.Chunkserver, budget: MemoryBudget | None) -> Iterator[Finding]:
+def _memory(chunkserver: pb.Chunkserver, budget: MemoryBudget | None) -> Iterator[Draft]:
     if budget is None or not (budget.is_low or budget.is_too_small):
         return
     place = "within the limit of its cgroup" if budget.is_cgroup else "on its host"

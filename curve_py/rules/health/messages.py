@@ -29,6 +29,8 @@ def finding_message(found: Finding) -> pb.HealthFinding:
         subject=found.subject,
         message=found.message,
         remedies=[asdict(each) for each in found.remedies],
+        cause_code=found.cause_code,
+        cause_subject=found.cause_subject,
     )
 
 
@@ -38,9 +40,8 @@ def _severity(word: str) -> Severity:
 
 def finding_of(found: pb.HealthFinding) -> Finding:
     severity, remedies = _severity(found.severity), tuple(map(_remedy, found.remedies))
-    return Finding(
-        found.code, severity, found.subject, found.message, sentences(remedies), remedies
-    )
+    words, cause = (found.message, sentences(remedies)), (found.cause_code, found.cause_subject)
+    return Finding(found.code, severity, found.subject, *words, remedies, *cause)
 
 
 def _remedy(remedy: pb.Remedy) -> Remedy:

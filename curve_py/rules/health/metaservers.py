@@ -8,17 +8,14 @@ from curve_py.chart import RECOVERING
 from curve_py.errors import CurveError, CurveTimeoutError, UnavailableError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.health_pb2 import Crowding, FileSystemSpace
-from curve_py.rules.health.findings import (
-    Finding,
-    finding,
-)
+from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import (
     Action,
-    Remedy,
+    Advice,
+    after_return,
     do,
     if_decided,
     if_lost,
-    if_running,
     investigate,
     otherwise,
     placed,
@@ -27,14 +24,12 @@ from curve_py.rules.health.remedies import (
     wait,
 )
 from curve_py.rules.health.survey import Survey
-from curve_py.rules.health.wording import (
-    some,
-)
+from curve_py.rules.health.wording import host_of, some
 from curve_py.sizes import format_size
 from curve_py.types import uuid_text
 
 _FREE_BYTES_MIN = 512 << 20
-_SILENT = (UnavailableError, CurveTimeoutError)
+SILENT = (UnavailableError, CurveTimeoutError)
 _WITHOUT_METASERVERS = "I/O does not need them, but nothing can be attached, changed or rebuilt."
 _RUNBOOK = "(docs/guides/recovery.md)"
 _CHANGES = {
@@ -44,11 +39,11 @@ _CHANGES = {
 }
 
 
-def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError]) -> Finding:
+def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError]) -> Draft:
     """Explains why a request failed with `error`, given what each metaserver said afterwards."""
-    silent = [address for address, node in nodes.items() if isinstance(node, _SILENT)]
+    silent = [address for address, node in nodes.items() if isinstance(node, SILENT)]
     refusals = [n for n in (error, *nodes.values()) if isinstance(n, CurveError)]
-    if refusal := next((each for each in refusals if not isinstance(each, _SILENT)), None):
+    if refusal := next((each for each in refusals if not isinstance(each, SILENT)), None):
         remedy = refusal.remedy or "See the log of the metaservers."
         return finding("metaservers_refuse", "", refusal.message, do(investigate(remedy)))
     answers = [each for each in nodes.values() if isinstance(each, pb.NodeStatus)]
@@ -82,7 +77,6 @@ def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError
             do(*starts),
             otherwise(*repairs),
             otherwise(*disks, *starts),
-            if_decided("the cluster is on one machine", placed(run("up"), "")),
             if_lost(silent, restore, disks="their disks are"),
         )
     last_resorts = [otherwise(*disks, *starts)] if silent else []
@@ -117,7 +111,7 @@ def _leader_out_of_reach(nodes: Mapping[str, pb.NodeStatus | CurveError]) -> str
     return newest.leader_address
 
 
-def _leader_unreachable(leader: str, silent: Sequence[str]) -> Finding:
+def _leader_unreachable(leader: str, silent: Sequence[str]) -> Draft:
     others = [each for each in silent if each != leader]
     also = f" Nor does it get one from {some(others)}." if others else ""
     return finding(
@@ -132,8 +126,8 @@ def _leader_unreachable(leader: str, silent: Sequence[str]) -> Finding:
     )
 
 
-def replacement(address: str) -> Remedy:
-    host = _host_of(address)
+def replacement(address: str) -> Advice:
+    host = host_of(address)
     if host.startswith("127."):  # `curve up` starts the new metaserver itself
         return if_lost([address], run("metaserver replace", address))
     return if_lost(
@@ -152,44 +146,7 @@ def _has_faulty_disk(node: pb.NodeStatus | CurveError | None) -> bool:
     return isinstance(node, pb.NodeStatus) and node.HasField("disk_fault")
 
 
-def _hears_no_store(survey: Survey) -> bool:
-    """A store that is held or has a faulty disk counts as down too, but has reported that."""
-    return any(not each.maintenance_until_ms for each in survey.stores) and all(
-        each.state in (pb.CHUNKSERVER_STATE_DOWN, pb.CHUNKSERVER_STATE_GONE)
-        and not (each.HasField("disk_fault") or each.endangered_count)
-        for each in survey.stores
-    )
-
-
-def _unheard(address: str) -> Finding:
-    return finding(
-        "chunkservers_unheard",
-        address,
-        f"The leading metaserver {address} hears no chunkserver. Either all have stopped, or it is "
-        "cut off from them. In that case I/O may go on, and the findings about chunkservers and "
-        "copysets show only its own view.",
-        do(step(Action.REPAIR_NETWORK, "between it and the chunkservers that run", address)),
-        otherwise(investigate("check its clock", address)),
-    )
-
-
-def _too_old(address: str, version: str) -> Finding:
-    return finding(
-        "metaserver_down",
-        address,
-        f"Metaserver {address} stops at each start, because its release is too old for the "
-        "cluster's log. The cluster can no longer be downgraded to that release.",
-        do(
-            placed(
-                investigate(f"install version {version} on its host", address),
-                f"return to version {version} with `helm upgrade`",
-            ),
-            placed(step(Action.RESTART, "the metaserver", address), ""),
-        ),
-    )
-
-
-def _crowded(address: str, crowding: Crowding) -> Finding:
+def _crowded(address: str, crowding: Crowding) -> Draft:
     busiest = crowding.busiest_address
     raise_limit = placed(
         investigate("raise the metaserver's limit of open files (LimitNOFILE in systemd)", address),
@@ -206,55 +163,21 @@ def _crowded(address: str, crowding: Crowding) -> Finding:
     )
 
 
-def _host_of(address: str) -> str:
-    return address.rpartition(":")[0].strip("[]")
-
-
-def metaserver_findings(survey: Survey) -> Iterator[Finding]:
-    cut_off = {_host_of(each.data_address) for each in survey.stores if each.heard_on_servers}
-    cut_off -= {_host_of(survey.status.leader.grpc_address)}
+def metaserver_findings(survey: Survey) -> Iterator[Draft]:
     for member in survey.status.leader.members:
         address = member.grpc_address or uuid_text(member.node_id)
         node = survey.nodes.get(address)
-        if _has_faulty_disk(node):  # disks.py names it
-            continue
-        if member.is_leader and _hears_no_store(survey):
-            yield _unheard(address)
-        reconnect = step(Action.REPAIR_NETWORK, "between it and the other metaservers", address)
         is_down = isinstance(node, CurveError) and member.state != pb.MEMBER_STATE_LEAVING
-        if is_down and member.is_too_old:
-            yield _too_old(address, survey.status.leader.version)
-        elif is_down and isinstance(node, _SILENT) and _host_of(address) in cut_off:
-            yield finding(
-                "metaserver_down",
-                address,
-                f"Metaserver {address} does not answer the leader. Its host runs, but is cut off "
-                "from the leader.",
-                do(reconnect),
-                otherwise(step(Action.START, "it", address)),
-            )
-        elif is_down and isinstance(node, CurveError):
-            why = "does not answer" if isinstance(node, _SILENT) else f"refuses: {node.message}"
-            yield finding(
-                "metaserver_down",
-                address,
-                f"Metaserver {address} {why.rstrip('.')}.",
-                do(step(Action.START, "it", address)),
-                if_running(address, reconnect),
-                otherwise(
-                    step(Action.REPAIR_DISK, "its disk if that is faulty or full", address),
-                    step(Action.RESTART, "the metaserver", address),
-                ),
-                otherwise(investigate("check its log and its clock", address)),
-                replacement(address),
-            )
-        elif member.state in _CHANGES:
+        if is_down or _has_faulty_disk(node):  # servers.py names it
+            continue
+        reconnect = step(Action.REPAIR_NETWORK, "between it and the other metaservers", address)
+        if member.state in _CHANGES:
+            same_list = investigate("check that all metaservers have the same list of members")
             yield finding(
                 "metaserver_changing",
                 address,
                 f"Metaserver {address} is {_CHANGES[member.state]}.",
-                do(wait()),
-                otherwise(investigate("check that all metaservers have the same list of members")),
+                *after_return(survey.pod_of(member.node_id), do(wait()), otherwise(same_list)),
             )
         elif isinstance(node, pb.NodeStatus) and not (node.leader_node_id or node.contradicted):
             message = f"Metaserver {address} runs, but knows no leader."

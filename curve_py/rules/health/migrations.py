@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import do, investigate, run
 from curve_py.rules.health.survey import Survey
 
 
-def migration_findings(survey: Survey) -> Iterator[Finding]:
+def migration_findings(survey: Survey) -> Iterator[Draft]:
     return map(_long_migration, survey.status.long_migrations)
 
 
-def _long_migration(name: str) -> Finding:
+def _long_migration(name: str) -> Draft:
     return finding(
         "migration_unfinished",
         name,

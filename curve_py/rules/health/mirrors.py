@@ -6,11 +6,11 @@ from collections.abc import Iterable, Iterator
 
 from curve_py.durations import format_duration
 from curve_py.proto.mirror_pb2 import Mirror, MirrorGap
-from curve_py.rules.health.findings import Finding, finding
-from curve_py.rules.health.remedies import Remedy, do, if_decided, investigate, run
+from curve_py.rules.health.findings import Draft, finding
+from curve_py.rules.health.remedies import Advice, do, if_decided, investigate, run
 
 
-def mirror_findings(troubled: Iterable[Mirror]) -> Iterator[Finding]:
+def mirror_findings(troubled: Iterable[Mirror]) -> Iterator[Draft]:
     for each in troubled:
         if each.state != "incomplete":
             yield _of_state(each)
@@ -24,7 +24,7 @@ def mirror_findings(troubled: Iterable[Mirror]) -> Iterator[Finding]:
                 yield finding(code, each.name, message, *remedies)
 
 
-def _of_state(mirror: Mirror) -> Finding:
+def _of_state(mirror: Mirror) -> Draft:
     name, remedy = mirror.name, mirror.remedy
     code, what = "mirror_split" if mirror.state == "split" else "mirror_stopped", "has stopped"
     if mirror.state == "failing":
@@ -47,7 +47,7 @@ def _of_state(mirror: Mirror) -> Finding:
     return finding(code, name, f"Mirror '{name}' {what}. {mirror.problem}".strip(), *remedies)
 
 
-def _choices(mirror: Mirror) -> Iterator[Remedy]:
+def _choices(mirror: Mirror) -> Iterator[Advice]:
     """Between the data of the two clusters."""
     if not (mirror.is_halted or mirror.state == "split"):
         return
@@ -64,7 +64,7 @@ def _choices(mirror: Mirror) -> Iterator[Remedy]:
         yield if_decided(own, run("mirror promote --force", name))
 
 
-def _closing(name: str, gap: MirrorGap) -> Remedy:
+def _closing(name: str, gap: MirrorGap) -> Advice:
     if gap.kind == "name":
         rename = run("volume rename", gap.volume, gap.free_name)
         return if_decided(f"this cluster's own '{gap.volume}' can have another name", rename)

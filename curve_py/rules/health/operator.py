@@ -7,11 +7,17 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from curve_py.proto import health_pb2 as pb
-from curve_py.rules.health.findings import CODES, Finding, finding
+from curve_py.rules.health.findings import CODES, Draft, Finding, finding
 from curve_py.rules.health.messages import finding_of
-from curve_py.rules.health.remedies import do, investigate, otherwise, placed, wait
+from curve_py.rules.health.platforms import Site
+from curve_py.rules.health.remedies import Advice, do, investigate, otherwise, placed, wait
 
 REPORTED_PER_CODE_MAX = 50
+
+
+def reported(code: str, subject: str, message: str, *remedies: Advice) -> Finding:
+    """The operator words its remedies for Kubernetes itself."""
+    return Site().worded(finding(code, subject, message, *remedies))
 
 
 def bounded(findings: Iterable[pb.HealthFinding]) -> Iterator[pb.HealthFinding]:
@@ -23,10 +29,13 @@ def bounded(findings: Iterable[pb.HealthFinding]) -> Iterator[pb.HealthFinding]:
             yield each
 
 
-def operator_findings(report: pb.OperatorReport) -> Iterator[Finding]:
+def reported_findings(report: pb.OperatorReport) -> Iterator[Finding]:
     for each in map(finding_of, report.findings):
         code = each.code if each.code in CODES else "health_unknown"  # the operator upgrades first
         yield replace(each, code=code, severity=CODES[code][0])
+
+
+def operator_findings(report: pb.OperatorReport) -> Iterator[Draft]:
     if report.is_overdue:
         yield finding(
             "health_unknown",

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import Finding, finding
-from curve_py.rules.health.remedies import Action, Remedy, do, otherwise, step, wait
+from curve_py.rules.health.findings import Draft, finding
+from curve_py.rules.health.remedies import Action, Advice, do, otherwise, step, wait
 from curve_py.rules.health.wording import some
 
 
 def placement_warning(pool: pb.Pool) -> str:
     """Whole sentences; "" when the replicas of every copyset are apart."""
-    cause = placement_cause(pool)
-    return cause and f"{cause} {placement_remedy(pool).text}"
+    cause, remedy = placement_cause(pool), placement_remedy(pool)
+    return cause and f"{cause} {remedy.worded(remedy.steps).text}"
 
 
 def placement_cause(pool: pb.Pool) -> str:
@@ -35,7 +35,7 @@ def _cause(pool: pb.Pool, count: int, place: str, names: Sequence[str]) -> str:
     )
 
 
-def placement_remedy(pool: pb.Pool) -> Remedy:
+def placement_remedy(pool: pb.Pool) -> Advice:
     # A new zone brings a new server with it.
     if pool.copysets_sharing_zone and pool.zone_count < pool.replica_count:
         missing = pool.replica_count - pool.zone_count
@@ -59,7 +59,7 @@ def placement_remedy(pool: pb.Pool) -> Remedy:
     )
 
 
-def disk_shared(shared: pb.SharedDisks) -> Finding:
+def disk_shared(shared: pb.SharedDisks) -> Draft:
     name = shared.pool_name
     return finding(
         "disk_shared",

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Iterator
 
 from curve_py.proto import policy_pb2 as pb
 from curve_py.records.policies import PolicyTrouble, policy_trouble
-from curve_py.rules.health.findings import Finding, finding
-from curve_py.rules.health.remedies import Remedy, do, if_decided, investigate, run
+from curve_py.rules.health.findings import Draft, finding
+from curve_py.rules.health.remedies import Advice, do, if_decided, investigate, run
 
 _PREDICATES = {
     "paused": "is paused",
@@ -32,14 +32,14 @@ def trouble_text(policy: str, trouble: PolicyTrouble) -> str:
     return f"{text}. {trouble.reason}".strip()
 
 
-def policy_findings(troubles: Iterable[pb.PolicyTrouble]) -> Iterator[Finding]:
+def policy_findings(troubles: Iterable[pb.PolicyTrouble]) -> Iterator[Draft]:
     for each in troubles:
         code = f"policy_{each.kind if each.kind in _PREDICATES else 'failing'}"
         text = trouble_text(each.policy, policy_trouble(each))
         yield finding(code, each.policy, text, *_remedies(each))
 
 
-def _remedies(trouble: pb.PolicyTrouble) -> list[Remedy]:
+def _remedies(trouble: pb.PolicyTrouble) -> list[Advice]:
     name = trouble.policy
     look = investigate(f"see `curve protection --policy {name}`")
     delete = if_decided("it is not needed", run("policy delete", name))

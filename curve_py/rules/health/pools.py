@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Finding, finding
+from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Draft, finding
 from curve_py.rules.health.placement import disk_shared, placement_cause, placement_remedy
 from curve_py.rules.health.remedies import (
     Action,
@@ -22,7 +22,7 @@ from curve_py.rules.health.wording import counted
 from curve_py.sizes import format_size
 
 
-def pool_findings(survey: Survey) -> Iterator[Finding]:
+def pool_findings(survey: Survey) -> Iterator[Draft]:
     for pool in survey.status.pools:
         yield from _pool_layout(pool)
         yield from _pool_settings(pool)
@@ -35,7 +35,7 @@ def pool_findings(survey: Survey) -> Iterator[Finding]:
         yield finding("no_pool", "", "The cluster has no pool.", remedy)
 
 
-def _pool_layout(pool: pb.Pool) -> Iterator[Finding]:
+def _pool_layout(pool: pb.Pool) -> Iterator[Draft]:
     if pool.state == pb.POOL_STATE_FORMING or pool.copysets_forming:
         yield finding(
             "pool_forming",
@@ -52,7 +52,7 @@ def _pool_layout(pool: pb.Pool) -> Iterator[Finding]:
         yield finding("failure_domain_shared", pool.name, message, placement_remedy(pool))
 
 
-def _pool_settings(pool: pb.Pool) -> Iterator[Finding]:
+def _pool_settings(pool: pb.Pool) -> Iterator[Draft]:
     if 0 < pool.replicas_fewest < pool.replica_count:
         yield finding(
             "replicas_missing",

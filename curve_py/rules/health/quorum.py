@@ -6,20 +6,20 @@ from collections import Counter
 from collections.abc import Iterator
 
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import Finding, finding
-from curve_py.rules.health.remedies import Remedy, do, investigate, placed, run
+from curve_py.rules.health.findings import Draft, finding
+from curve_py.rules.health.remedies import Advice, do, investigate, placed, run
 from curve_py.rules.health.survey import Survey
-from curve_py.rules.health.wording import counted
+from curve_py.rules.health.wording import counted, host_of
 
 _WANTED = 3
 _OWN_MACHINE = {"127.0.0.1", "::1", "localhost"}
 
 
-def quorum_findings(survey: Survey) -> Iterator[Finding]:
+def quorum_findings(survey: Survey) -> Iterator[Draft]:
     members = survey.status.leader.members
     if not members or any(each.state != pb.MEMBER_STATE_VOTER for each in members):
         return  # `metaserver_changing` lasts until the new number is known
-    hosts = Counter(_host(each.grpc_address) for each in members)
+    hosts = Counter(host_of(each.grpc_address) for each in members)
     [(host, most)] = hosts.most_common(1)
     count = len(members)
     # Nothing can make a cluster on one machine outlast that machine.
@@ -42,24 +42,20 @@ def quorum_findings(survey: Survey) -> Iterator[Finding]:
     )
 
 
-def _remedy(survey: Survey, hosts: Counter[str]) -> Remedy:
+def _remedy(survey: Survey, hosts: Counter[str]) -> Advice:
     """Leads to one metaserver on each of at least three hosts."""
     members = survey.status.leader.members
     if hosts.keys() <= _OWN_MACHINE:
         return do(investigate("add a third with `curve metaserver add`"))
-    free = {_host(each.data_address): each.server for each in survey.stores_up}
+    free = {host_of(each.data_address): each.server for each in survey.stores_up}
     names = sorted({name for host, name in free.items() if host not in hosts})
     missing = max(_WANTED - len(hosts), 1 - len(hosts) % 2)  # an even number is no safer
     steps = [placed(run("join --metaserver", host=name), "") for name in names[:missing]]
     if lacking := missing - len(steps):
         more = counted(lacking, "more host")
         steps.append(placed(investigate(f"add {more} with `curve join --metaserver`"), ""))
-    kept = {_host(each.grpc_address): each for each in members}.values()
+    kept = {host_of(each.grpc_address): each for each in members}.values()
     crowded = (each.grpc_address for each in members if each not in kept)
     steps += [placed(run("metaserver remove", address), "") for address in crowded]
     values = "raise the chart's value metaserver.replicas to 3, with the new ones in `joined`"
     return do(*steps, placed(None, values))
-
-
-def _host(address: str) -> str:
-    return address.rpartition(":")[0].strip("[]")

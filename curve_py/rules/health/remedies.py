@@ -1,10 +1,9 @@
 """The remedies of findings, in a form that both people and programs can follow.
 
 A finding has ordered alternatives, the harmless one first. Each has a condition and steps.
-Invariant: rules never write a remedy's sentence. It is built here from the condition and the steps,
-and a step's verb comes from its action, so the two forms cannot disagree. A rule states a step as
-on hosts, and kubernetes.py words it for Pods. A step that names a host command needs `placed`.
-Pure.
+Invariant: rules give `Advice`, and never write a remedy's sentence. That is built once, from the
+condition and the steps, so the two forms cannot disagree. A rule states a step as on hosts, and
+platforms.py words it for the others. A step that names a host command needs `placed`. Pure.
 """
 
 from __future__ import annotations
@@ -14,6 +13,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from itertools import groupby
+
+from curve_py.proto.health_pb2 import ServerPod
 
 
 class Action(StrEnum):
@@ -102,7 +103,7 @@ CONDITIONS: dict[Condition, tuple[str, str]] = {
 class RemedyStep:
     """A command, or an action outside Curve."""
 
-    action: str  # an `Action`; newer metaservers may know more
+    action: str  # an `Action`
     text: str
     subject: str = ""  # a store id, a metaserver's address, or the name of a pool or a gateway
     argv: tuple[str, ...] = ()  # of `run`: complete, and beginning with "curve"
@@ -120,10 +121,27 @@ class PlacedStep(RemedyStep):
 class Remedy:
     """One way to end a finding: if the condition holds, take all steps in their order."""
 
-    condition: str  # a `Condition`; newer metaservers may know more
+    condition: str  # a `Condition`
     text: str
     steps: tuple[RemedyStep, ...]
     subjects: tuple[str, ...] = ()  # the servers that the condition is about
+
+
+@dataclass(frozen=True, slots=True)
+class Advice:
+    """A remedy as a rule states it, before it is worded for a platform."""
+
+    condition: Condition
+    steps: tuple[RemedyStep, ...]
+    what: str = ""  # completes the condition's words
+    subjects: tuple[str, ...] = ()
+
+    def worded(self, steps: Sequence[RemedyStep]) -> Remedy:
+        # Steps that differ only in their subject are printed once: "start them".
+        *texts, last = (text for text, _ in groupby(each.text for each in steps))
+        clause = CONDITIONS[self.condition][0].format(self.what)
+        text = ", ".join(filter(None, (clause, *texts, f"then {last}" if texts else last)))
+        return Remedy(self.condition, f"{text[:1].upper()}{text[1:]}.", tuple(steps), self.subjects)
 
 
 def run(verb: str, *arguments: str, host: str = "", note: str = "") -> RemedyStep:
@@ -157,59 +175,45 @@ def placed(on_hosts: RemedyStep | None, on_kubernetes: str) -> RemedyStep:
     return PlacedStep(own.action, own.text, own.subject, own.argv, own.host, on_kubernetes)
 
 
-def do(*steps: RemedyStep) -> Remedy:
-    return _remedy(Condition.NONE, steps)
+def do(*steps: RemedyStep) -> Advice:
+    return Advice(Condition.NONE, steps)
 
 
-def otherwise(*steps: RemedyStep) -> Remedy:
-    return _remedy(Condition.PERSISTS, steps)
+def otherwise(*steps: RemedyStep) -> Advice:
+    return Advice(Condition.PERSISTS, steps)
 
 
-def if_running(subject: str, *steps: RemedyStep, name: str = "it") -> Remedy:
-    return _remedy(Condition.RUNNING, steps, name, (subject,))
+def if_running(subject: str, *steps: RemedyStep) -> Advice:
+    return Advice(Condition.RUNNING, steps, "it", (subject,))
 
 
-def if_lost(subjects: Iterable[str], *steps: RemedyStep, disks: str = "its disk is") -> Remedy:
-    return _remedy(Condition.DISK_LOST, steps, disks, tuple(subjects))
+def if_lost(subjects: Iterable[str], *steps: RemedyStep, disks: str = "its disk is") -> Advice:
+    return Advice(Condition.DISK_LOST, steps, disks, tuple(subjects))
 
 
-def when_done(subject: str, *steps: RemedyStep) -> Remedy:
-    return _remedy(Condition.WORK_DONE, steps, subjects=(subject,))
+def when_done(subject: str, *steps: RemedyStep) -> Advice:
+    return Advice(Condition.WORK_DONE, steps, subjects=(subject,))
 
 
-def if_decided(clause: str, *steps: RemedyStep) -> Remedy:
-    return _remedy(Condition.DECISION, steps, clause)
+def if_decided(clause: str, *steps: RemedyStep) -> Advice:
+    return Advice(Condition.DECISION, steps, clause)
+
+
+def after_plan(plan: str, *remedies: Advice) -> list[Advice]:
+    """Puts the plan of the Kubernetes operator first, if it has reported one lately."""
+    if not plan:
+        return list(remedies)
+    later = (otherwise(*r.steps) if r.condition is Condition.NONE else r for r in remedies)
+    return [do(wait(f"for the operator, which {plan.rstrip('.')}")), *later]
+
+
+def after_return(pod: ServerPod, *remedies: Advice) -> list[Advice]:
+    """For an absent server. Nothing brings one back that the operator replaces as lost."""
+    plan = pod.replacement or pod.restart
+    is_lost = plan and pod.is_lost
+    left = (each for each in remedies if not is_lost or each.condition is Condition.DISK_LOST)
+    return after_plan(plan, *left)
 
 
 def sentences(remedies: Iterable[Remedy]) -> str:
     return " ".join(each.text for each in remedies)
-
-
-def reworded(remedy: Remedy, steps: Sequence[RemedyStep]) -> Remedy | None:
-    """The same condition with other steps. None if there are no steps."""
-    if tuple(steps) == remedy.steps:
-        return remedy
-    clause = remedy.text[: -len(_listed(remedy.steps)) - 1].removesuffix(", ")
-    text = _sentence(clause, steps)
-    return Remedy(remedy.condition, text, tuple(steps), remedy.subjects) if steps else None
-
-
-def _remedy(
-    condition: Condition,
-    steps: tuple[RemedyStep, ...],
-    what: str = "",
-    subjects: tuple[str, ...] = (),
-) -> Remedy:
-    text = _sentence(CONDITIONS[condition][0].format(what), steps)
-    return Remedy(condition, text, steps, subjects)
-
-
-def _sentence(clause: str, steps: Sequence[RemedyStep]) -> str:
-    text = ", ".join(filter(None, (clause, _listed(steps))))
-    return f"{text[:1].upper()}{text[1:]}."
-
-
-def _listed(steps: Sequence[RemedyStep]) -> str:
-    # Steps that differ only in their subject are printed once: "start them".
-    texts = [text for text, _ in groupby(each.text for each in steps) if text]
-    return ", ".join([*texts[:-1], f"then {texts[-1]}"] if len(texts) > 1 else texts)

@@ -5,21 +5,20 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from curve_py.durations import format_duration
-from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import Finding
+from curve_py.rules.health.findings import Draft
 from curve_py.rules.health.remedies import do, investigate, otherwise, run, wait
 from curve_py.rules.health.survey import Survey
-from curve_py.rules.health.wording import about, counted, disk_replacement, store_id
+from curve_py.rules.health.wording import about, counted, disk_replacement, in_its_log, store_id
 
 
-def scrub_findings(survey: Survey) -> Iterator[Finding]:
+def scrub_findings(survey: Survey) -> Iterator[Draft]:
     for store in survey.stores_up:
         yield from _scrub_delay(store)
-        yield from _corruption(store, survey.scrubs.get(store.store_id))
+        yield from _corruption(store)
 
 
-def _scrub_delay(chunkserver: pb.Chunkserver) -> Iterator[Finding]:
+def _scrub_delay(chunkserver: pb.Chunkserver) -> Iterator[Draft]:
     delay = chunkserver.scrub_delay
     if not delay.overdue_seconds:
         return
@@ -28,22 +27,21 @@ def _scrub_delay(chunkserver: pb.Chunkserver) -> Iterator[Finding]:
     if delay.running:
         predicate = f"has not finished its scrub within the interval of {interval}"
         first = wait("for the scrub, which `curve scrub status` shows")
-        check = (
+        check = investigate(
             "check whether its disk is too slow or too busy, and add chunkservers or raise the "
-            "store option scrub_interval_s"
+            "store option scrub_interval_s",
+            store_id(chunkserver),
         )
     else:
         predicate = f"has not begun a scrub within the interval of {interval}"
         first = run("scrub start --store", store_id(chunkserver))
-        check = "check its log and its clock"
-    remedies = do(first), otherwise(investigate(check, store_id(chunkserver)))
+        check = in_its_log("check its log and its clock", store_id(chunkserver))
+    remedies = do(first), otherwise(check)
     yield about(chunkserver, "scrub_overdue", f"{predicate}, and is {late} late", *remedies)
 
 
-def _corruption(
-    chunkserver: pb.Chunkserver, of_release: common_pb2.ScrubStatus | None
-) -> Iterator[Finding]:
-    found = of_release or chunkserver.scrub_findings
+def _corruption(chunkserver: pb.Chunkserver) -> Iterator[Draft]:
+    found = chunkserver.scrub_findings
     scrub = run("scrub start --store", store_id(chunkserver))
     if found.repairs_failed:
         yield about(
@@ -51,7 +49,7 @@ def _corruption(
             "corruption_not_repaired",
             f"could not repair {counted(found.repairs_failed, 'corrupt or unreadable sector')}",
             do(wait("until all chunkservers are up"), scrub),
-            otherwise(investigate("heal the volumes that other findings or its log name")),
+            otherwise(in_its_log("heal the volumes that other findings or its log name")),
         )
     counts = ((found.damaged_sectors, "sector"), (found.damaged_pages, "map page"))
     if corrupt := [counted(n, f"corrupt or unreadable {noun}") for n, noun in counts if n]:
@@ -68,7 +66,7 @@ def _corruption(
             "replicas_differ",
             f"has found {counted(found.chunks_differ, 'chunk')} whose replicas differ",
             do(
-                investigate("check the memory of the host that its log names"),
+                in_its_log("check the memory of the host that its log names"),
                 investigate("check the volume that it names with `curve volume check NAME`"),
                 scrub,
             ),

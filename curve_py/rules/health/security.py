@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from curve_py.durations import duration_words
 from curve_py.records.security import SecurityStatus
-from curve_py.rules.health.findings import AUTHORITY_WARNING_DAYS, Finding, finding
+from curve_py.rules.health.findings import AUTHORITY_WARNING_DAYS, Draft, finding
 from curve_py.rules.health.remedies import do, if_decided, investigate, placed, run
 
 _DAY_MS, _HOUR_MS, _MINUTE_MS = 86_400_000, 3_600_000, 60_000
@@ -18,7 +18,7 @@ def _about(left_ms: int) -> str:
     return duration_words((left_ms // unit_ms + 1) * unit_ms // 1000)
 
 
-def security_findings(status: SecurityStatus, now_ms: int) -> Iterator[Finding]:
+def security_findings(status: SecurityStatus, now_ms: int) -> Iterator[Draft]:
     if not status.strict:
         yield finding(
             "not_strict",

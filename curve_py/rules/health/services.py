@@ -8,9 +8,10 @@ from collections.abc import Iterator
 from curve_py.chart import RECOVERING
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.health_pb2 import CrashLoop, SilentExporter
-from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import (
     Action,
+    after_plan,
     do,
     if_decided,
     investigate,
@@ -22,10 +23,9 @@ from curve_py.rules.health.remedies import (
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import some
 from curve_py.types import CRASH_LOOP_SECONDS, uuid_text
-from curve_py.version import UNREPORTED_VERSION
 
 
-def service_findings(survey: Survey) -> Iterator[Finding]:
+def service_findings(survey: Survey) -> Iterator[Draft]:
     for copy in survey.status.copies:
         yield finding("service_copy", copy.name, copy.refusal, do(investigate(copy.remedy)))
     yield from map(_foreign, survey.status.foreign_chunkservers)
@@ -35,7 +35,7 @@ def service_findings(survey: Survey) -> Iterator[Finding]:
     yield from _versions(survey)
 
 
-def _removed(survey: Survey, loop: CrashLoop) -> Finding | None:
+def _removed(survey: Survey, loop: CrashLoop) -> Draft | None:
     """A removed server exits at each start, and no repair changes that."""
     members = {uuid_text(each.node_id) for each in survey.status.leader.members}
     gone = (c for c in survey.status.chunkservers if c.life == pb.CHUNKSERVER_LIFE_REMOVED)
@@ -59,7 +59,7 @@ def _removed(survey: Survey, loop: CrashLoop) -> Finding | None:
     )
 
 
-def lost_address(hostname: str, address: str) -> Finding:
+def lost_address(hostname: str, address: str) -> Draft:
     """Only the host itself can find this (curve_py/host/lost_addresses.py)."""
     move = placed(
         investigate("run `curve host move NEW` here, with the address that `ip addr` shows"), ""
@@ -73,7 +73,7 @@ def lost_address(hostname: str, address: str) -> Finding:
     )
 
 
-def _crash_loop(survey: Survey, loop: CrashLoop) -> Finding:
+def _crash_loop(survey: Survey, loop: CrashLoop) -> Draft:
     metaservers = {uuid_text(m.node_id): m.grpc_address for m in survey.status.leader.members}
     stores = {uuid_text(each.store_id): each.data_address for each in survey.stores}
     subject = metaservers.get(loop.name) or loop.name
@@ -98,7 +98,7 @@ def _crash_loop(survey: Survey, loop: CrashLoop) -> Finding:
     )
 
 
-def _silent_exporter(exporter: SilentExporter) -> Finding:
+def _silent_exporter(exporter: SilentExporter) -> Draft:
     name, where = exporter.volume_name, exporter.host and f" on {exporter.host}"
     return finding(
         "exporter_silent",
@@ -110,10 +110,10 @@ def _silent_exporter(exporter: SilentExporter) -> Finding:
             "the export is not needed",
             run("volume detach", name, "--attachment", str(exporter.attachment_id)),
         ),
-    )
+    ).due_to("host_down", exporter.host)
 
 
-def _foreign(address: str) -> Finding:
+def _foreign(address: str) -> Draft:
     return finding(
         "chunkserver_foreign",
         address,
@@ -135,29 +135,23 @@ def _foreign(address: str) -> Finding:
     )
 
 
-def _versions(survey: Survey) -> Iterator[Finding]:
+def _versions(survey: Survey) -> Iterator[Draft]:
     running: defaultdict[str, list[str]] = defaultdict(list)
     for address, node in survey.nodes.items():
         if isinstance(node, pb.NodeStatus):
-            running[node.version or UNREPORTED_VERSION].append(f"metaserver {address}")
-    if survey.status.leader.version:  # an older leader drops the versions of chunkservers
-        for each in survey.status.chunkservers:
-            if each.state == pb.CHUNKSERVER_STATE_UP:
-                version = each.version or UNREPORTED_VERSION
-                running[version].append(f"chunkserver {each.data_address}")
+            running[node.version].append(f"metaserver {address}")
+    for each in survey.status.chunkservers:
+        if each.state == pb.CHUNKSERVER_STATE_UP:
+            running[each.version].append(f"chunkserver {each.data_address}")
     if len(running) > 1:
         parts = (f"{version} on {some(names)}" for version, names in sorted(running.items()))
-        yield finding(
-            "mixed_versions",
-            "",
-            f"The servers run different versions: {'; '.join(parts)}.",
-            do(
-                placed(
-                    investigate(
-                        "install the newest of these versions on all hosts, then run "
-                        "`curve upgrade` (docs/guides/upgrading.md has the steps for other setups)"
-                    ),
-                    "see in `$kubectl logs deployment/${name}-operator` what the upgrade waits for",
-                )
+        upgrade = placed(
+            investigate(
+                "install the newest of these versions on all hosts, then run `curve upgrade` "
+                "(docs/guides/upgrading.md has the steps for other setups)"
             ),
+            "see in `$kubectl logs deployment/${name}-operator` what the upgrade waits for",
         )
+        remedies = after_plan(survey.status.operator_report.plans.rollout, do(upgrade))
+        message = f"The servers run different versions: {'; '.join(parts)}."
+        yield finding("mixed_versions", "", message, *remedies)

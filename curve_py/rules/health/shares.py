@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from curve_py.records.shares import ShareInfo, ShareList, ShareUsage
-from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Finding, finding
+from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Draft, finding
 from curve_py.rules.health.remedies import do, if_decided, investigate, placed, run
 
 
-def share_findings(listed: ShareList, *, is_one_machine: bool) -> Iterator[Finding]:
+def share_findings(listed: ShareList, *, is_one_machine: bool) -> Iterator[Draft]:
     """A cluster on one machine cannot outlive that machine, so one share server is enough there."""
     servers = listed.servers_up
     for share in listed.shares:
@@ -63,10 +63,10 @@ def share_findings(listed: ShareList, *, is_one_machine: bool) -> Iterator[Findi
                     "app.kubernetes.io/component=share-server`)",
                 )
             ),
-        )
+        ).due_to("host_down", *(each.node_id for each in listed.servers))
 
 
-def _space(share: ShareInfo, usage: ShareUsage) -> Iterator[Finding]:
+def _space(share: ShareInfo, usage: ShareUsage) -> Iterator[Draft]:
     percent = 100 * (usage.total_bytes - usage.available_bytes) // usage.total_bytes
     inode_percent = 100 * usage.used_inodes // max(1, usage.total_inodes)
     if max(percent, inode_percent) >= NEARLY_FULL_PERCENT:

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from curve_py.proto import snapshot_pb2 as pb
-from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import do, if_decided, investigate, run, wait
 
 
-def snapshot_findings(summary: pb.SnapshotSummary) -> Iterator[Finding]:
+def snapshot_findings(summary: pb.SnapshotSummary) -> Iterator[Draft]:
     for name in summary.damaged_names:
         yield finding(
             "snapshot_damaged",

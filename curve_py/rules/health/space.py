@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Finding, finding
+from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Draft, finding
 from curve_py.rules.health.losses import giving_up
 from curve_py.rules.health.remedies import (
     Action,
-    Remedy,
+    Advice,
     RemedyStep,
+    after_plan,
     do,
     if_decided,
     investigate,
@@ -25,20 +26,18 @@ from curve_py.rules.health.wording import about, called, copysets_of, disk_growt
 from curve_py.rules.space import free_bytes, refuses_writes
 from curve_py.sizes import format_size
 
-# A store of version 0.1.0 does not say that it is full. It refuses writes at about 98 %.
-_RELEASE_FULL_PERCENT = 97
 _EMPTY_PERCENT = 10
 
 
-def space_findings(survey: Survey) -> Iterator[Finding]:
+def space_findings(survey: Survey) -> Iterator[Draft]:
     grow = more_capacity(survey)
     for store in survey.stores_up:
-        yield from _store(store, grow)
+        yield from _store(store, survey, grow)
     for pool in survey.status.pools:
         yield from _pool_space(pool, survey, grow)
     for pool, condition in survey.pool_conditions():
         if condition.rebuild_lack_bytes:
-            yield finding(
+            found = finding(
                 "rebuild_would_not_fit",
                 pool.name,
                 f"Pool '{pool.name}' could not rebuild all replicas of {pool.failure_domain} "
@@ -46,6 +45,12 @@ def space_findings(survey: Survey) -> Iterator[Finding]:
                 f"{format_size(condition.rebuild_lack_bytes)}.",
                 *_more_space(pool.name, grow),
             )
+            yield short_of_space(found, [pool])
+
+
+def short_of_space(found: Draft, pools: Sequence[pb.Pool]) -> Draft:
+    names = [each.name for each in pools]
+    return found.due_to("pool_full", *names).due_to("pool_nearly_full", *names)
 
 
 def more_capacity(survey: Survey) -> RemedyStep:
@@ -62,17 +67,13 @@ def more_capacity(survey: Survey) -> RemedyStep:
     return step(Action.ADD_CHUNKSERVER)
 
 
-def _more_space(subject: str, grow: RemedyStep) -> list[Remedy]:
+def _more_space(subject: str, grow: RemedyStep) -> list[Advice]:
     delete = step(Action.DELETE_DATA, "(volumes, snapshots, or files followed by fstrim)", subject)
     return [do(grow), if_decided("some data is not needed", delete)]
 
 
 def is_full(chunkserver: pb.Chunkserver) -> bool:
-    if chunkserver.state != pb.CHUNKSERVER_STATE_UP:
-        return False
-    return chunkserver.usage.full or (
-        not chunkserver.version and _percent(chunkserver) >= _RELEASE_FULL_PERCENT
-    )
+    return chunkserver.state == pb.CHUNKSERVER_STATE_UP and chunkserver.usage.full
 
 
 def is_used_up(chunkserver: pb.Chunkserver) -> bool:
@@ -88,29 +89,34 @@ def _percent(chunkserver: pb.Chunkserver) -> int:
     return min(100, 100 * (usage.used_bytes + usage.reserved_bytes) // usage.capacity_bytes)
 
 
-def _store(chunkserver: pb.Chunkserver, grow: RemedyStep) -> Iterator[Finding]:
+def _store(chunkserver: pb.Chunkserver, survey: Survey, grow: RemedyStep) -> Iterator[Draft]:
     percent = _percent(chunkserver)
-    remedies = _more_space(store_id(chunkserver), grow)
+    plan = survey.pod_of(chunkserver.store_id).growth
+    remedies = after_plan(plan, *_more_space(store_id(chunkserver), grow))
+    pools = [each for each in survey.status.pools if chunkserver.store_id in each.store_ids]
     if is_full(chunkserver):
-        yield about(chunkserver, "store_full", "is full", *remedies)
+        yield short_of_space(about(chunkserver, "store_full", "is full", *remedies), pools)
     elif percent >= NEARLY_FULL_PERCENT:
-        yield about(chunkserver, "store_nearly_full", f"is {percent} % full", *remedies)
+        found = about(chunkserver, "store_nearly_full", f"is {percent} % full", *remedies)
+        yield short_of_space(found, pools)
     if obstacle := chunkserver.growth_obstacle:
         again = "restart the Pod with `$kubectl delete pod $pod`"
         growth = placed(run("disk grow", host=chunkserver.server), again)
         remedy = do(investigate("remove that obstacle"), growth)
         restart = step(Action.RESTART, "it instead", store_id(chunkserver))
         by_files = if_decided("its host was set up by files", placed(restart, ""))
-        yield about(chunkserver, "store_not_grown", f"has not grown: {obstacle}", remedy, by_files)
+        remedies = after_plan(plan, remedy, by_files)
+        yield about(chunkserver, "store_not_grown", f"has not grown: {obstacle}", *remedies)
 
 
-def _pool_space(pool: pb.Pool, survey: Survey, grow: RemedyStep) -> Iterator[Finding]:
+def _pool_space(pool: pb.Pool, survey: Survey, grow: RemedyStep) -> Iterator[Draft]:
     stores = [each for each in survey.stores_of(pool) if each.state == pb.CHUNKSERVER_STATE_UP]
     full = {each.store_id for each in stores if is_full(each)}
     copysets = [each for each in survey.copysets if each.pool_id == pool.id]
     refusing = sum(refuses(each, full) for each in copysets)
     percent = 100 if full else max(map(_percent, stores), default=0)
-    remedies = _more_space(pool.name, grow)
+    plan = max((survey.pod_of(each.store_id).growth for each in stores), default="")
+    remedies = after_plan(plan, *_more_space(pool.name, grow))
     if pool.trash_count:
         purge = run("trash purge --all --yes --pool", pool.name)
         remedies.append(if_decided("the volumes in the trash are not needed", purge))
@@ -134,7 +140,7 @@ def _pool_space(pool: pb.Pool, survey: Survey, grow: RemedyStep) -> Iterator[Fin
         yield finding("pool_nearly_full", pool.name, message, *remedies)
 
 
-def _blocked(pool: pb.Pool, blocked: pb.LossSummary.BlockedCopysets, survey: Survey) -> Finding:
+def _blocked(pool: pb.Pool, blocked: pb.LossSummary.BlockedCopysets, survey: Survey) -> Draft:
     """The usual remedies do not work, because a deletion and a new replica need a commit too."""
     full = [each for each in survey.stores if each.store_id in blocked.full_store_ids]
     silent = [each for each in survey.stores if each.store_id in blocked.silent_store_ids]

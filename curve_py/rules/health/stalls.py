@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import HUNG_REQUEST_SECONDS, Finding, finding
+from curve_py.rules.health.findings import ABSENT, HUNG_REQUEST_SECONDS, Draft, finding
 from curve_py.rules.health.remedies import (
     Action,
-    Remedy,
+    Advice,
     RemedyStep,
     do,
     investigate,
@@ -16,7 +16,7 @@ from curve_py.rules.health.remedies import (
     step,
     wait,
 )
-from curve_py.rules.health.space import is_used_up, refuses
+from curve_py.rules.health.space import is_used_up, refuses, short_of_space
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import called, disk_replacement, store_id
 from curve_py.types import copyset_text, uuid_text
@@ -25,7 +25,7 @@ _RETURNS = wait("up to ten minutes for its leadership to return")
 _LINKS = (pb.STALL_SUSPECT_LINK, pb.STALL_SUSPECT_OWN_LINK)
 
 
-def stall_findings(survey: Survey) -> Iterator[Finding]:
+def stall_findings(survey: Survey) -> Iterator[Draft]:
     status = survey.status
     full = {each.store_id for each in status.chunkservers if is_used_up(each)}
     short = {each.id for each in survey.copysets if refuses(each, full)}
@@ -33,29 +33,33 @@ def stall_findings(survey: Survey) -> Iterator[Finding]:
     pools = {pool.id: pool.store_ids for pool in status.pools}
     for each in status.stalls:
         seconds = each.stall.waited_ms // 1000
-        members = pools.get(each.stall.copyset_id >> 32, ())
-        has_outage = any(stores[i].state != pb.CHUNKSERVER_STATE_UP for i in members if i in stores)
-        cause, remedies = _suspicion(
-            each.stall, stores.get(each.stall.store_id), has_outage=has_outage
-        )
+        pool_id = each.stall.copyset_id >> 32
+        members = pools.get(pool_id, ())
+        away = [i for i in members if i in stores and stores[i].state != pb.CHUNKSERVER_STATE_UP]
+        store = stores.get(each.stall.store_id)
+        cause, remedies = _suspicion(each.stall, store, has_outage=bool(away))
         if lacks_space := each.stall.copyset_id in short and each.stall.suspect not in _LINKS:
             cause = "Its stores lack free space."
             remedies = [do(wait("until the stores that other findings name have space again"))]
         # A client never goes back to a lower term. If it has met reverted stores, it may know a
         # higher one than their current disks have.
-        is_led = not has_outage and status.copysets_with_leader == status.copysets_total
+        is_led = not away and status.copysets_with_leader == status.copysets_total
         if is_led and not lacks_space and each.stall.suspect == pb.STALL_SUSPECT_NO_LEADER:
             remedies.append(otherwise(step(Action.REATTACH, "the volume", each.volume_name)))
-        yield finding(
+        found = finding(
             "io_hangs" if seconds >= HUNG_REQUEST_SECONDS else "io_slow",
             each.volume_name,
             f"A request to volume '{each.volume_name}' from {each.holder or 'a client'} has waited "
             f"{seconds} s for copyset {copyset_text(each.stall.copyset_id)}. {cause}",
             *remedies,
         )
-    for store in status.chunkservers:
-        if store.state == pb.CHUNKSERVER_STATE_UP and store.HasField("unfitness"):
-            yield _unfit(store)
+        if lacks_space:
+            found = short_of_space(found, [p for p in status.pools if p.id == pool_id])
+        elif each.stall.suspect in (pb.STALL_SUSPECT_NO_LEADER, pb.STALL_SUSPECT_OWN_LINK):
+            found = found.due_to(ABSENT, *map(uuid_text, away))
+        yield found.due_to(ABSENT, uuid_text(each.stall.store_id))
+    up = (each for each in status.chunkservers if each.state == pb.CHUNKSERVER_STATE_UP)
+    yield from (_unfit(each) for each in up if each.HasField("unfitness"))
 
 
 def _repair_link(ends: str, subject: str = "") -> RemedyStep:
@@ -64,7 +68,7 @@ def _repair_link(ends: str, subject: str = "") -> RemedyStep:
 
 def _suspicion(
     stall: pb.Stall, store: pb.Chunkserver | None, *, has_outage: bool
-) -> tuple[str, list[Remedy]]:
+) -> tuple[str, list[Advice]]:
     if stall.suspect == pb.STALL_SUSPECT_OWN_LINK and has_outage:
         return (
             "The client misses several chunkservers, and some of the pool's are not up.",
@@ -108,7 +112,7 @@ def _suspicion(
     )
 
 
-def _unfit(store: pb.Chunkserver) -> Finding:
+def _unfit(store: pb.Chunkserver) -> Draft:
     subject, found = uuid_text(store.store_id), store.unfitness
     if found.cause == "disk":
         return finding(

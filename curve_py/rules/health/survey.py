@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 
 from curve_py import clock
 from curve_py.errors import CurveError
-from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
+from curve_py.proto.health_pb2 import ServerPod
 from curve_py.records.gateways import GatewayList
 from curve_py.records.security import SecurityStatus
 from curve_py.records.shares import ShareList
+from curve_py.types import uuid_text
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Survey:
     """What the metaservers answered."""
 
@@ -22,14 +24,13 @@ class Survey:
     nodes: Mapping[str, pb.NodeStatus | CurveError] = field(default_factory=dict)  # by address
     idle_tasks: Sequence[pb.Task] = ()  # the running moves, if none has copied anything lately
     copysets: Sequence[pb.Copyset] = ()  # of the pools that have a full store, if they came in time
-    scrubs: Mapping[bytes, common_pb2.ScrubStatus] = field(default_factory=dict)  # of 0.1.0
     shares: ShareList | None = None  # if the cluster has any
     gateways: GatewayList | None = None  # likewise
-    security: SecurityStatus | None = None  # if the metaservers know it
+    security: SecurityStatus | None = None
     gaps: Mapping[str, str] = field(default_factory=dict)  # the details that failed, and why
     now_ms: int = field(default_factory=clock.now_ms)
 
-    @property
+    @cached_property
     def stores(self) -> list[pb.Chunkserver]:
         """The chunkservers that were not removed."""
         return [c for c in self.status.chunkservers if c.life != pb.CHUNKSERVER_LIFE_REMOVED]
@@ -58,18 +59,15 @@ class Survey:
 
     def pool_conditions(self) -> list[tuple[pb.Pool, pb.PoolCondition]]:
         """The counts of each pool's troubled copysets. Empty while it is too early to judge."""
-        if self.is_early:
-            return []
-        status = self.status
-        pools = {pool.id: pool for pool in status.pools}
-        conditions = status.pool_conditions or [  # version 0.1.0 counts only the whole cluster
-            pb.PoolCondition(
-                pool_id=status.pools[0].id if len(pools) == 1 else 0,
-                copysets_degraded=status.copysets_degraded,
-                copysets_at_risk=status.copysets_at_risk,
-                copysets_without_leader=status.copysets_total - status.copysets_with_leader,
-            )
-        ]
-        store_ids = [each.store_id for each in self.stores]
-        whole = pb.Pool(copyset_count=status.copysets_total, store_ids=store_ids)
-        return [(pools.get(each.pool_id, whole), each) for each in conditions]
+        pools = {pool.id: pool for pool in self.status.pools}
+        conditions = () if self.is_early else self.status.pool_conditions
+        return [(pools[each.pool_id], each) for each in conditions if each.pool_id in pools]
+
+    def pod_of(self, server_id: bytes) -> ServerPod:
+        """With the operator's plans for it. Empty if the operator has not named it."""
+        return self._pods.get(uuid_text(server_id)) or ServerPod()
+
+    @cached_property
+    def _pods(self) -> dict[str, ServerPod]:
+        pods = self.status.operator_report.plans.pods
+        return {server_id: pod for pod in pods for server_id in pod.server_ids}

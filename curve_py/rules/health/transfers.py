@@ -10,11 +10,11 @@ from collections.abc import Iterator
 
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.records.transfers import order_title
-from curve_py.rules.health.findings import Finding, finding
-from curve_py.rules.health.remedies import do, if_decided, investigate, run, wait
+from curve_py.rules.health.findings import Draft, finding
+from curve_py.rules.health.remedies import do, if_decided, investigate, otherwise, run, wait
 
 
-def transfer_findings(summary: pb.TransferSummary) -> Iterator[Finding]:
+def transfer_findings(summary: pb.TransferSummary) -> Iterator[Draft]:
     yield from map(_trouble, summary.troubled)
     orphaned = [_orphaned(each) for each in summary.orphaned.orders]
     yield from orphaned
@@ -51,7 +51,7 @@ def transfer_findings(summary: pb.TransferSummary) -> Iterator[Finding]:
         )
 
 
-def _orphaned(order: pb.BackupOrder) -> Finding:
+def _orphaned(order: pb.BackupOrder) -> Draft:
     if order.task_id:
         end = run("task cancel", str(order.task_id))
     elif order.volume:
@@ -71,7 +71,7 @@ def _orphaned(order: pb.BackupOrder) -> Finding:
     )
 
 
-def _trouble(transfer: pb.Transfer) -> Finding:
+def _trouble(transfer: pb.Transfer) -> Draft:
     has_failed, task = transfer.state == "failed", str(transfer.id)
     if transfer.kind == "load":
         code, give_up = "load", investigate("delete the volume")
@@ -89,8 +89,8 @@ def _trouble(transfer: pb.Transfer) -> Finding:
     remedies = [do(mend, wait("until it goes on by itself"))]
     if has_failed:
         remedies = [do(mend, run("task retry", task)), if_decided("it is not needed", give_up)]
-    elif transfer.error_kind == "unauthenticated" and "`curve " not in transfer.remedy:
-        remedies = [do(mend, run("task retry", task, note="this gives it your credentials"))]
+    elif transfer.error_kind == "unauthenticated":
+        remedies.append(otherwise(run("task retry", task, note="this gives it your credentials")))
     return finding(
         f"{code}_{transfer.state}",
         transfer.name,

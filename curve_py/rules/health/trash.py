@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import do, investigate, otherwise, wait
 
 
-def trash_findings(status: pb.ClusterStatus) -> Iterator[Finding]:
+def trash_findings(status: pb.ClusterStatus) -> Iterator[Draft]:
     if status.clock_doubt:
         address = status.leader.grpc_address
         yield finding(

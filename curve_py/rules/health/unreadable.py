@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import Finding, finding
-from curve_py.rules.health.remedies import Remedy, do, if_decided, investigate, otherwise, wait
+from curve_py.rules.health.findings import Draft, finding
+from curve_py.rules.health.remedies import Advice, do, if_decided, investigate, otherwise, wait
 from curve_py.rules.health.wording import called, some
 
 
-def unreadable_findings(status: pb.ClusterStatus) -> Iterator[Finding]:
+def unreadable_findings(status: pb.ClusterStatus) -> Iterator[Draft]:
     for each in status.unreadable:
         ranges = [f"{r.size_bytes} bytes at offset {r.offset_bytes}" for r in each.ranges]
         sectors = f"sectors of {_owner(each)}: {', '.join(ranges)}"
@@ -41,7 +41,7 @@ def _owner(sectors: pb.UnreadableSectors) -> str:
     return f"{'the internal ' if sectors.is_hidden else ''}{kind} '{sectors.name}'{where}"
 
 
-def _healing(sectors: pb.UnreadableSectors) -> Remedy:
+def _healing(sectors: pb.UnreadableSectors) -> Advice:
     if sectors.is_hidden:
         return do(investigate("heal the volumes that other findings name, or delete its clones"))
     if sectors.is_snapshot or sectors.is_trashed:

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import Finding, finding
-from curve_py.rules.health.remedies import Remedy, RemedyStep, investigate, placed, run
+from curve_py.rules.health.findings import Draft, finding
+from curve_py.rules.health.remedies import Advice, RemedyStep, investigate, placed, run
 from curve_py.types import uuid_text
 
 _NAMES_MAX = 5
 
 
-def about(store: pb.Chunkserver, code: str, predicate: str, *remedies: Remedy) -> Finding:
+def about(store: pb.Chunkserver, code: str, predicate: str, *remedies: Advice) -> Draft:
     message = f"Chunkserver {store.data_address} on {store.server} {predicate}."
     return finding(code, store_id(store), message, *remedies)
 
@@ -29,6 +29,19 @@ def store_id(store: pb.Chunkserver) -> str:
 def short_id(store: pb.Chunkserver) -> str:
     """For command lines."""
     return store_id(store)[:8]
+
+
+def host_of(address: str) -> str:
+    return address.rpartition(":")[0].strip("[]")
+
+
+def is_own_machine(address: str) -> bool:
+    """Only `curve up` makes servers listen on such an address."""
+    return host_of(address) in ("127.0.0.1", "::1", "localhost")
+
+
+def in_its_log(text: str, subject: str = "") -> RemedyStep:
+    return placed(investigate(text, subject), "$text (`$kubectl logs $pod`)")
 
 
 def disk_growth(store: pb.Chunkserver) -> RemedyStep:
@@ -50,7 +63,7 @@ def disk_replacement(what: str, subject: str = "") -> RemedyStep:
 
 
 def copysets_of(count: int, pool: pb.Pool) -> str:
-    return f"{count} of {pool.copyset_count} copysets" + (pool.name and f" of pool '{pool.name}'")
+    return f"{count} of {pool.copyset_count} copysets of pool '{pool.name}'"
 
 
 def counted(count: int, noun: str) -> str:

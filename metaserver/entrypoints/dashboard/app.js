@@ -8,7 +8,7 @@ import { Events } from "./events/view.js";
 import { clock } from "./format.js";
 import { html, render, useLayoutEffect, useRef } from "./libraries.js";
 import { Mirrors } from "./mirrors/view.js";
-import { Verdict } from "./overview/health.js";
+import { Findings, Verdict } from "./overview/health.js";
 import { Overview } from "./overview/view.js";
 import { usePoll } from "./poll.js";
 import { Pools } from "./pools/view.js";
@@ -23,6 +23,7 @@ import { Topology } from "./topology/view.js";
 import { Trash } from "./trash/view.js";
 import { Volumes } from "./volumes/view.js";
 import { Problem } from "./widgets/indicators.js";
+import { Card } from "./widgets/layout.js";
 
 /**
  * @typedef {object} ViewProps
@@ -75,12 +76,14 @@ function Dashboard({ view, query }) {
   }, [title]);
 
   if (status.error?.status === 401) return html`<${SignIn} reason=${status.error.message} />`;
-  const report = status.error || health.error ? undefined : health.data;
+  const report = health.error ? undefined : health.data;
+  // Health answers also without a quorum, when the views have nothing current to show.
+  const isCurrent = status.data && !status.error;
   const failed = [status, health, activity, signedIn].find(({ error }) => error);
   const content = html`
     <${Actions} session=${session}>
-      <${shown.View} status=${status.data} health=${report} activity=${activity.data}
-          samples=${samples} query=${query}
+      <${shown.View} status=${status.data} health=${isCurrent ? report : undefined}
+          activity=${activity.data} samples=${samples} query=${query}
           pools=${session?.pool ? [session.pool] : status.data?.pools} />
     <//>`;
   return html`
@@ -89,6 +92,7 @@ function Dashboard({ view, query }) {
       <${Problem} error=${failed?.error}>
         The page keeps trying. ${failed?.atMs && `The last answer came at ${clock(failed.atMs)}.`}
       <//>
+      ${!isCurrent && report?.findings.length > 0 && html`<${Card} title="Findings"><${Findings} report=${report} /><//>`}
       <div class="stack ${status.error ? "stale" : ""}">
         ${status.data && session ? content : html`<p class="empty">Waiting for the cluster…</p>`}
       </div>

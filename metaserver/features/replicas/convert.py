@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from dataclasses import asdict
 
 from curve_py.proto import meta_pb2 as pb
 from metaserver.domain.state import MetaState
@@ -54,6 +55,7 @@ def progress_message(progress: Progress) -> pb.RecoveryProgress:
         left_bytes=progress.left_bytes,
         bytes_per_second=round(progress.bytes_per_second),
         notes=progress.notes,
+        needs=[asdict(each) for each in progress.needs],
     )
     if progress.seconds_left is not None:
         message.seconds_left = math.ceil(progress.seconds_left)

@@ -16,7 +16,7 @@ from metaserver.domain.health_view import HealthView
 from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.features.replicas.commands import CancelMove, StartMove
 from metaserver.features.replicas.records import Move, MoveStep
-from metaserver.features.replicas.scheduler.decisions import Decision, NewLeader, Plan
+from metaserver.features.replicas.scheduler.decisions import Decision, Need, NewLeader, Plan
 
 PASSES_MAX = 200
 _WINDOW_SECONDS = 30.0
@@ -39,6 +39,7 @@ class Progress:
     bytes_per_second: float = 0.0
     seconds_left: float | None = None
     notes: tuple[str, ...] = ()
+    needs: tuple[Need, ...] = ()  # one for each note
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,8 +120,9 @@ class Journal:
             by_moves = left_moves / moves_rate if moves_rate else 0.0
             known = (rate or not left_bytes) and (moves_rate or left_bytes)
             seconds = max(by_bytes, by_moves) if known else None
+        plan = self._plan
         return Progress(
-            len(running), self._plan.queued_moves, left_bytes, rate, seconds, self._plan.notes
+            len(running), plan.queued_moves, left_bytes, rate, seconds, plan.notes, plan.needs
         )
 
     def _left_bytes(self, move: Move) -> int:

@@ -1,8 +1,8 @@
 """The leader's verdict on the cluster, for `curve health` and for the metrics.
 
-The leader runs the survey and the rules that a client runs against older metaservers. It answers
-the survey's calls itself, for the caller's key, so a verdict shows nothing that the key could not
-list. Invariant: a request gets OK only after every store, gateway and server of a share has sent a
+The leader answers the survey's calls itself, for the caller's key, so a verdict shows nothing that
+the key could not list.
+Invariant: a request gets OK only after every store, gateway and server of a share has sent a
 heartbeat since it arrived, and while the agents and exporters that have attachments are in touch.
 Thread: the asyncio loop; the rules run in a worker thread.
 """
@@ -23,8 +23,9 @@ from curve_py.client.status import health
 from curve_py.errors import CurveError, CurveTimeoutError, UnavailableError
 from curve_py.proto import health_pb2 as pb
 from curve_py.rules.health.diagnosis import diagnose, unknown
-from curve_py.rules.health.findings import HealthReport, report_of
+from curve_py.rules.health.findings import HealthReport
 from curve_py.rules.health.messages import report_message
+from curve_py.rules.health.platforms import Site
 from curve_py.rules.health.wording import some
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS, HEALTH_SECONDS, AsyncMetaClient
 from curve_py.types import PROTOCOL_VERSION
@@ -88,7 +89,7 @@ class HealthCalls(Calls):
         except Exception as error:
             _log.exception("the health of the cluster could not be evaluated")
             cause = f"The leader's evaluation ended with {type(error).__name__}."
-            report = report_of([unknown("the cluster", cause)])
+            report = Site().report([unknown("the cluster", cause)])
         return report_message(report)
 
     async def evaluate(self, *, is_requested: bool = False) -> HealthReport:

@@ -64,7 +64,7 @@ async def test_health_follows_the_failures(servers, chunkservers, curve, monkeyp
     code, status = await curve("status")
     assert (code, status["health"], status["findings"]) == (0, "WARN", report["findings"])
     _, text = await curve("health", text=True)
-    assert "WARN  copysets_degraded: 4 of 4 copysets of pool 'default' are degraded.\n" in text
+    assert "  - copysets_degraded: 4 of 4 copysets of pool 'default' are degraded.\n" in text
     verdict, notice = text.split("NOTE  ")
     assert notice.startswith("not_strict")
     assert (await curve("status", text=True))[1].endswith(f"health     {verdict}")

@@ -13,6 +13,7 @@ from curve_py.native_errors import native_error
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.diagnosis import diagnose, unknown
 from curve_py.rules.health.findings import report_of
+from curve_py.rules.health.platforms import Site
 from curve_py.rules.health.survey import Survey
 from curve_py.service import lifecycle
 from curve_py.service.crashes import Crashes
@@ -28,7 +29,7 @@ def test_health_and_the_doctor_name_it_once(tmp_path, monkeypatch, capsys, host,
     (settings / "metaserver.toml").write_text(f'grpc_listen = "{host}:7101"')
     (settings / "chunkserver-1.toml").write_text(f'data_listen = "{host}:7401"')
     (settings / "chunkserver-2.toml").write_text("not TOML")
-    report = with_lost_addresses(report_of([unknown("the cluster", "")]))
+    report = with_lost_addresses(Site().report([unknown("the cluster", "")]))
     remedies = [each.remedy for each in report.findings if each.code == "address_lost"]
     doctor.run(json=True)
     findings = json.loads(capsys.readouterr().out)["findings"]

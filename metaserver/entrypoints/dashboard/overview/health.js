@@ -20,7 +20,6 @@ export function Health({ status, report }) {
   const disks = status.chunkservers.filter(({ life }) => life !== "removed");
   const up = disks.filter(({ state }) => state === "up");
   const healthy = status.copysets_total - status.copysets_degraded;
-  const findings = html`<ul class="findings stack">${report?.findings.map(finding)}</ul>`;
   const none = html`<p class="muted">${report && "Nothing needs attention."}</p>`;
   return html`
     <${Card} title="Health" aside=${html`<${Verdict} report=${report} />`}>
@@ -30,15 +29,30 @@ export function Health({ status, report }) {
         <div><dt>Volumes</dt><dd>${count(status.volume_count)}</dd></div>
         <div><dt>Attachments</dt><dd>${count(status.attachment_count)}</dd></div>
       </dl>
-      ${report?.findings.length ? findings : none}
+      ${report?.findings.length ? html`<${Findings} report=${report} />` : none}
     <//>`;
 }
 
-/** @param {Answer} finding */
-function finding({ code, subject, severity, message, remedy }) {
+/** Each cause has its consequences beneath it, as in `curve health`. @param {{report: Answer}} props */
+export function Findings({ report }) {
+  const follows = (each, cause) =>
+    each.cause_code === cause.code && each.cause_subject === cause.subject;
+  // The worst finding comes first, and a cause takes the place of its worst consequence.
+  const causes = report.findings.map(
+    (each) => (each.cause_code && report.findings.find((cause) => follows(each, cause))) || each,
+  );
+  const consequencesOf = (cause) => report.findings.filter((each) => follows(each, cause));
+  const items = [...new Set(causes)].map((cause) => finding(cause, consequencesOf(cause)));
+  return html`<ul class="findings stack">${items}</ul>`;
+}
+
+/** @param {Answer} cause @param {Answer[]} consequences */
+function finding({ code, subject, severity, message, remedy }, consequences) {
+  const worst = consequences.some((each) => each.severity === "ERROR") ? "ERROR" : severity;
   return html`
-    <li key=${code + subject} class=${severity.toLowerCase()}>
-      <p><${Badge}>${severity}<//> ${message}</p>
+    <li key=${code + subject} class=${worst.toLowerCase()}>
+      <p><${Badge}>${worst}<//> ${message}</p>
       <${Remedy} text=${remedy} />
+      ${consequences.map((each) => html`<p class="consequence muted">${each.message}</p>`)}
     </li>`;
 }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from metaserver.features.replicas.records import MoveReason
 from metaserver.features.replicas.scheduler.board import Store
+from metaserver.features.replicas.scheduler.decisions import CHUNKSERVER
 from metaserver.features.replicas.scheduler.draft import LOOKS_MAX, Draft
 
 
@@ -44,8 +45,9 @@ def _add_one(draft: Draft, copyset_id: int) -> None:
     why, needed = _why(draft, copyset_id), missing if len(board.members[copyset_id]) > 1 else 1
     if len({store.domains[level] for store in fitting}) < needed:
         lack = f"too few other {level}s have a chunkserver that is up and has free space"
-        lack = draft.domain_needed(copyset_id, b"") or f"{lack}: add or start one"
-        draft.note(f"{why}, and {lack}", copyset_id)
+        usual = f"{lack}: add or start one", CHUNKSERVER
+        lack, need = draft.domain_needed(copyset_id, b"") or usual
+        draft.note(f"{why}, and {lack}", copyset_id, need)
         return
     draft.urgent = True
     draft.queue(missing - 1, (missing - 1) * board.size_of(copyset_id))

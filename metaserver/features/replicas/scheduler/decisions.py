@@ -51,6 +51,18 @@ def command_of(decision: Decision) -> Command[object]:
 
 
 @dataclass(frozen=True, slots=True)
+class Need:
+    """What a note asks for, so that no program has to read its sentence."""
+
+    kind: str = ""  # chunkserver, space or domain; "": no new chunkserver would help
+    pool: str = ""  # of `domain`
+    where: str = ""  # of `domain`: continues "a chunkserver"
+
+
+NO_NEED, CHUNKSERVER, SPACE = Need(), Need("chunkserver"), Need("space")
+
+
+@dataclass(frozen=True, slots=True)
 class Plan:
     """`notes` say what should be done and cannot be, one sentence each."""
 
@@ -58,3 +70,4 @@ class Plan:
     notes: tuple[str, ...]
     queued_moves: int  # wanted too, and kept waiting by the limits; of many an estimate
     queued_bytes: int
+    needs: tuple[Need, ...] = ()  # one for each note

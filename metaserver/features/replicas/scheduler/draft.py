@@ -18,7 +18,13 @@ from metaserver.features.pools.records import FailureDomain
 from metaserver.features.replicas.commands import StartMove
 from metaserver.features.replicas.records import MoveReason
 from metaserver.features.replicas.scheduler.board import Board, Store
-from metaserver.features.replicas.scheduler.decisions import Decision, Limits, NewLeader
+from metaserver.features.replicas.scheduler.decisions import (
+    NO_NEED,
+    Decision,
+    Limits,
+    Need,
+    NewLeader,
+)
 
 _NAMED_MAX = 4  # copysets named in a note; the rest are counted
 # Chunkservers that a pass looks at to find places for replicas that are lost or have to leave:
@@ -56,6 +62,7 @@ class Draft:
         )
         self.decisions: list[Decision] = []
         self.notes: dict[str, list[int]] = {}
+        self.needs: dict[str, Need] = {}  # in the order of `notes`
         self.is_moving = False  # some replica is on its way, and its copyset is led
         self.running = 0  # moves that are being filled
         self.queued = self.queued_bytes = self.looks = 0
@@ -85,8 +92,8 @@ class Draft:
             ends = "bring it back, overwrite the ranges that curve health names, or give it up"
         return f"{store.name} may have the last copy of some sectors: {ends}"
 
-    def domain_needed(self, copyset_id: int, source: bytes) -> str:
-        """Empty unless the copyset lacks a zone or a server for a replica (R26)."""
+    def domain_needed(self, copyset_id: int, source: bytes) -> tuple[str, Need] | None:
+        """None unless the copyset lacks a zone or a server for a replica (R26)."""
         board, pool = self.board, self.tables.pools[copyset_id >> 32]
         members = board.members[copyset_id]
         others = (
@@ -95,12 +102,11 @@ class Draft:
         closed = sorted(each[-1] for each in board.closed_domains(copyset_id, source))
         is_by_disk = pool.failure_domain is FailureDomain.CHUNKSERVER
         if is_by_disk or not closed or board.apart(copyset_id, source, others):
-            return ""
-        of_class = f" of class '{pool.settings.disk_class}'" * bool(pool.settings.disk_class)
-        return (
-            f"pool '{pool.name}' needs a chunkserver{of_class} in a {pool.failure_domain} other "
-            f"than {' and '.join(closed)}: add one"
-        )
+            return None
+        of_class = f"of class '{pool.settings.disk_class}' " * bool(pool.settings.disk_class)
+        where = f"{of_class}in a {pool.failure_domain} other than {' and '.join(closed)}"
+        text = f"pool '{pool.name}' needs a chunkserver {where}: add one"
+        return text, Need("domain", pool.name, where)
 
     def is_removed(self, store_id: bytes) -> bool:
         return self.tables.chunkservers[store_id].is_removed
@@ -176,11 +182,13 @@ class Draft:
         used_bytes = max(0, sum(store.used_bytes for store in self.board.usable))
         self.queue(count, count * used_bytes // max(replicas, 1))
 
-    def note(self, text: str, copyset_id: int) -> None:
-        self.notes.setdefault(text, []).append(copyset_id)
+    def note(self, text: str, copyset_id: int, need: Need = NO_NEED) -> None:
+        self.note_once(text, need)
+        self.notes[text].append(copyset_id)
 
-    def note_once(self, text: str) -> None:
+    def note_once(self, text: str, need: Need = NO_NEED) -> None:
         self.notes.setdefault(text, [])
+        self.needs[text] = need
 
     def sentences(self) -> tuple[str, ...]:
         return tuple(_sentence(text, copysets) for text, copysets in self.notes.items())

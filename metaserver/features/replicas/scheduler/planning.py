@@ -68,4 +68,5 @@ def plan(
     follow_clients(draft, demand)
     if not draft.decisions and not draft.queued and not draft.is_moving:
         balance_leaders(draft)
-    return Plan(tuple(draft.decisions), draft.sentences(), draft.queued, draft.queued_bytes)
+    needs = tuple(draft.needs.values())
+    return Plan(tuple(draft.decisions), draft.sentences(), draft.queued, draft.queued_bytes, needs)

@@ -9,6 +9,7 @@ from metaserver.domain.health_view import StoreState
 from metaserver.features.chunkservers.records import ChunkserverLife
 from metaserver.features.replicas.records import MoveReason
 from metaserver.features.replicas.scheduler.board import Store
+from metaserver.features.replicas.scheduler.decisions import CHUNKSERVER, NO_NEED, SPACE, Need
 from metaserver.features.replicas.scheduler.draft import LOOKS_MAX, Draft
 
 _LOST_MAX = 10_000  # copysets with lost replicas whose health a pass looks at
@@ -131,32 +132,33 @@ def _rebuild(draft: Draft, copyset_id: int, source: Store, reason: MoveReason, w
     formed = [store for store in candidates if store.store_id not in unformed]
     target = draft.board.best_target(copyset_id, source.store_id, formed, draft.limits.full_percent)
     if target is None:
-        rest = (
-            "the pool is not formed yet" if candidates else _why_nowhere(draft, copyset_id, source)
-        )
-        draft.note(f"{why}, and {rest}", copyset_id)
+        unready = "the pool is not formed yet", NO_NEED
+        rest, need = unready if candidates else _why_nowhere(draft, copyset_id, source)
+        draft.note(f"{why}, and {rest}", copyset_id, need)
         return
     draft.urgent |= draft.start(copyset_id, source, target, reason, why)
 
 
-def _why_nowhere(draft: Draft, copyset_id: int, source: Store) -> str:
+def _why_nowhere(draft: Draft, copyset_id: int, source: Store) -> tuple[str, Need]:
     if needed := draft.domain_needed(copyset_id, source.store_id):
         return needed
     members = draft.board.members[copyset_id]
     others = [s for s in draft.board.usable_for(copyset_id >> 32) if s.store_id not in members]
     if not others:
         if disk_class := draft.board.classes.get(copyset_id >> 32):
-            return f"there is no other chunkserver of class '{disk_class}': add one"
-        return f"there is no other chunkserver for one of {len(members)} replicas: add one"
+            return f"there is no other chunkserver of class '{disk_class}': add one", CHUNKSERVER
+        text = f"there is no other chunkserver for one of {len(members)} replicas: add one"
+        return text, CHUNKSERVER
     if not draft.board.apart(copyset_id, source.store_id, others):
-        return "every other chunkserver is on a disk that has a replica already: add a disk"
+        text = "every other chunkserver is on a disk that has a replica already: add a disk"
+        return text, CHUNKSERVER
     barred = [s for s in draft.board.usable if draft.board.is_barred(copyset_id, s)]
     if barred:
         return (
             f"{barred[0].name} was given up because it was not filled, and no other can take "
             "it: it is tried again later; add one"
-        )
+        ), CHUNKSERVER
     return (
         f"no other chunkserver would stay below {draft.limits.replace_percent} % of its writable "
         "space, the rest of which is left to clients: add one"
-    )
+    ), SPACE

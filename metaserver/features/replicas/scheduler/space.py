@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from metaserver.features.replicas.records import MoveReason
 from metaserver.features.replicas.scheduler.board import Store
+from metaserver.features.replicas.scheduler.decisions import SPACE
 from metaserver.features.replicas.scheduler.draft import LOOKS_MAX, Draft
 
 
@@ -26,7 +27,8 @@ def make_room(draft: Draft) -> None:
         if not _relieve(draft, source, enough, emptiest):
             draft.note_once(
                 f"{source.name} gets {source.percent:.0f} % full and no other has room for "
-                "what it holds: add chunkservers"
+                "what it holds: add chunkservers",
+                SPACE,
             )
 
 

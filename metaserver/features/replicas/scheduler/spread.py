@@ -7,6 +7,7 @@ from metaserver.features.pools.records import FailureDomain
 from metaserver.features.replicas.records import MoveReason
 from metaserver.features.replicas.scheduler.balance import Balance
 from metaserver.features.replicas.scheduler.board import Store
+from metaserver.features.replicas.scheduler.decisions import CHUNKSERVER
 from metaserver.features.replicas.scheduler.draft import LOOKS_MAX, Draft
 
 
@@ -45,7 +46,9 @@ def _move_to_class(draft: Draft, copyset_id: int, source: Store) -> None:
     target = board.best_target(copyset_id, source.store_id, trusted, draft.limits.full_percent)
     why = f"pool '{pool.name}' is limited to the disk class '{pool.settings.disk_class}'"
     if target is None:
-        draft.note(f"{why}, and no chunkserver of it can take a replica: add one", copyset_id)
+        draft.note(
+            f"{why}, and no chunkserver of it can take a replica: add one", copyset_id, CHUNKSERVER
+        )
     else:
         draft.start(copyset_id, source, target, MoveReason.CLASS, why)
 
@@ -128,6 +131,7 @@ def _note_shared(draft: Draft, copyset_id: int, domain: FailureDomain) -> None:
             f"two replicas are in one {domain.value}, and in no other {domain.value} is a "
             "chunkserver that could take one",
             copyset_id,
+            CHUNKSERVER,
         )
 
 

@@ -1,8 +1,8 @@
 """Compares a health report with what the story has really done to the cluster (checks 2 and 4).
 
 Health lags behind the truth, so `objections` lists what is wrong now, and the story waits until
-nothing is. A claim that was never true cannot come from that lag, and fails the story at once. So
-does a code without a `@claim`, because no fault of a story justifies it.
+nothing is. A claim that was never true cannot come from that lag, and fails the story at once.
+Every code has a `@claim`, so its author must decide which faults of a story justify it.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import functools
 import re
 from collections.abc import Callable, Iterator
 
+from cluster.seams.servers import host_of
 from cluster.seams.stories.faults import Fillers
 from cluster.seams.stories.losses import Losses
 from cluster.seams.stories.machines import CHUNKSERVER, METASERVER, Defect, Machine, Machines
@@ -60,7 +61,8 @@ class Truth:
         for each in report.findings + report.notices:
             if is_blind and each.code in _FROM_SILENCE:
                 continue
-            assert each.code in CLAIMS, f"nothing justifies {each.code}: {each.message}"
+            if each.cause_code and not _follows(self, each, report):
+                yield f"{each.code} does not follow from {each.cause_code}: {each.message}"
             if not CLAIMS[each.code](self, each):
                 yield f"{each.code} is false: {each.message}"
         for machine in self.servers.members("" if has_leader else METASERVER):
@@ -163,6 +165,16 @@ def _names(finding: Finding, machine: Machine) -> bool:
     return bool(finding.subject) and finding.subject in (machine.id, *machine.addresses)
 
 
+def _follows(truth: Truth, finding: Finding, report: HealthReport) -> bool:
+    """The claim of the cause checks that it is true. A server's cause must be about that server."""
+    roots = {(each.code, each.subject) for each in report.findings if not each.cause_code}
+    assert (finding.cause_code, finding.cause_subject) in roots, f"no cause for: {finding}"
+    if finding.code not in ("chunkserver_down", "chunkserver_gone"):
+        return True
+    own = (finding.subject, host_of(truth.servers[finding.subject].name))
+    return finding.cause_code == "chunkservers_unheard" or finding.cause_subject in own
+
+
 def _copyset_count(finding: Finding) -> int:
     return int(re.search(r"(\d+) of \d+ copysets", finding.message)[1])
 
@@ -170,6 +182,43 @@ def _copyset_count(finding: Finding) -> int:
 @claim("not_strict")
 def _is_always_true(truth: Truth, finding: Finding) -> bool:
     return True
+
+
+@claim(
+    *("address_lost", "clock_skew", "mixed_versions", "service_copy", "chunkserver_foreign"),
+    *("authority_expired", "authority_expiring", "security_change_waiting", "metaservers_refuse"),
+    *("checkpoint_full", "checkpoint_nearly_full", "limit_near", "pool_near_limit", "no_pool"),
+    *("memory_low", "memory_too_small", "metaserver_crowded", "chunkserver_maintenance"),
+    *("store_copy_on_write", "store_not_grown", "scrub_overdue", "replicas_differ"),
+    *("disk_shared", "failure_domain_shared", "replicas_misplaced"),
+)
+def _no_fault_sets_it_up(truth: Truth, finding: Finding) -> bool:
+    raise AssertionError(f"no fault of a story justifies {finding.code}: {finding.message}")
+
+
+@claim(
+    *("device_lost", "device_missing", "device_not_served", "exporter_silent"),
+    *("share_not_served", "share_nearly_full", "share_warning", "share_sizes_not_enforced"),
+    *("share_mounts_stranded", "shares_cannot_move", "gateway_down", "migration_unfinished"),
+    *("export_not_served", "export_cannot_move", "export_path_unused", "export_standby_used"),
+    *("export_nqn_shared", "export_host_lost", "load_failed", "load_waiting", "schedule_failing"),
+    *("policy_uncovered", "policy_failing", "policy_late", "policy_verify_failed"),
+    *("policy_paused", "policy_empty", "backup_failed", "backup_waiting", "backup_paused"),
+    *("backup_owner_unknown", "backup_damaged", "backup_overdue"),
+    *("mirror_split", "mirror_stopped", "mirror_failing", "mirror_unknown", "mirror_incomplete"),
+    *("mirror_backups_missing", "mirror_lagging", "node_replacement_waits", "node_unfit"),
+    *("data_on_managed_nodes", "declaration_not_applied"),
+)
+def _no_fault_strikes_its_subject(truth: Truth, finding: Finding) -> bool:
+    """The faults strike only servers, and only after the tasks of the verbs have ended."""
+    raise AssertionError(f"no fault of a story justifies {finding.code}: {finding.message}")
+
+
+@claim("host_down")
+def _all_its_servers_are_silent(truth: Truth, finding: Finding) -> bool:
+    servers = [each for each in truth.servers.members() if host_of(each.name) == finding.subject]
+    silent = [m for m in servers if Defect.CUT_OFF in m.defects or not truth.servers.runs(m.name)]
+    return len(silent) == len(servers) > 1
 
 
 @claim("health_unknown", "chunkserver_unknown", "pool_forming", "feature_off")

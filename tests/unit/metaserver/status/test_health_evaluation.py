@@ -14,7 +14,7 @@ from curve_py.client.core.calls import run_async
 from curve_py.client.status import health
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.diagnosis import unknown
-from curve_py.rules.health.findings import report_of
+from curve_py.rules.health.platforms import Site
 from metaserver.features.status import evaluation, health_metrics
 from metaserver.features.status.lag_watch import Followers, Position
 from metaserver.service.health import Health
@@ -125,7 +125,7 @@ def test_a_busy_follower_is_not_behind_but_one_that_loses_ground_is():
 
 
 def test_the_series_of_a_code_are_bounded():
-    report = report_of(replace(unknown("it", ""), subject=f"v{n}") for n in range(300))
+    report = Site().report(replace(unknown("it", ""), subject=f"v{n}") for n in range(300))
     samples = health_metrics.measure(report)[1].samples
     assert len(samples) == health_metrics.SUBJECTS_MAX + 1
     assert sum(each.value for each in samples) == 300

@@ -159,6 +159,7 @@ def test_no_further_chunkserver_is_asked_for_while_one_stays_empty():
 
     status = healthy()
     status.recovery.notes.append("It is full and no other has room for it: add chunkservers.")
+    status.recovery.needs.add(kind="space")
     for store in status.chunkservers:
         store.usage.used_bytes = 90
     assert first_actions() == {"add_chunkserver"}
@@ -182,6 +183,7 @@ def test_recovery_is_stalled_by_an_obstacle_or_an_old_idle_move():
     assert codes(status, idle_tasks=[pb.Task(started_at_ms=clock.now_ms())]) == []
     assert codes(status, idle_tasks=[pb.Task(started_at_ms=1)]) == ["recovery_stalled"]
     status.recovery.notes.append("Copyset 1.0: there is no other chunkserver.")
+    status.recovery.needs.add(kind="chunkserver")
     assert codes(status) == ["recovery_stalled"]
 
 
@@ -202,14 +204,16 @@ def test_a_new_leader_does_not_judge_copysets():
 
 
 def check(*statuses, **answers):
-    """Runs the operation against an older leader. An RPC whose answer is None fails."""
+    """Runs the leader's survey of these statuses, or without any the client's check.
+
+    An RPC whose answer is None fails.
+    """
     answers = {
         "GetClusterInfo": pb.ClusterInfo(),
         "GetSecurity": access_pb2.SecurityStatus(),
         "ListCopysets": pb.ListCopysetsResponse(),
-        "ScrubStores": pb.ScrubStoresResponse(),
     } | answers
-    operation, statuses = health.check(["m:1"]), list(statuses)
+    operation, statuses = health.survey(1) if statuses else health.check(["m:1"]), list(statuses)
     try:
         step = next(operation)
         while True:
@@ -224,24 +228,23 @@ def check(*statuses, **answers):
             else:
                 step = operation.throw(UnavailableError("It took too long."))
     except StopIteration as end:
-        return [each.code for each in end.value.findings]
+        report = diagnose(end.value) if isinstance(end.value, Survey) else end.value
+        return [each.code for each in report.findings]
 
 
-@pytest.mark.parametrize(
-    "method", ["GetSecurity", "ScrubStores", "ListShares", "ListExports", "ListTasks"]
-)
+@pytest.mark.parametrize("method", ["GetSecurity", "ListShares", "ListExports", "ListTasks"])
 def test_a_detail_that_fails_is_not_ok_and_hides_nothing(method):
     status = healthy()
     status.share_count = int(method == "ListShares")
     status.export_count = int(method == "ListExports")
     status.recovery.running = int(method == "ListTasks")
-    status.copysets_degraded = 1
+    status.pool_conditions.add(pool_id=1, copysets_degraded=1)
     assert check(status, **{method: None}) == ["health_unknown", "copysets_degraded"]
 
 
 def test_an_expired_authority_is_an_error_beside_warnings():
     status = healthy()
-    status.copysets_degraded = 1
+    status.pool_conditions.add(pool_id=1, copysets_degraded=1)
     expired = access_pb2.SecurityStatus(authority_expires_at_ms=1)
     assert check(status, GetSecurity=expired) == ["authority_expired", "copysets_degraded"]
 
@@ -254,6 +257,13 @@ def test_the_time_that_an_authority_has_left_has_a_fitting_unit(seconds, words):
     status = SecurityStatus(True, False, 1, (), True, (), False, "", 1000 * seconds, "h:/k")
     [found] = security_findings(status, 0)
     assert f"expires within {words}," in found.message
+
+
+@pytest.mark.parametrize(("days", "expected"), [(29, ["authority_expiring"]), (31, [])])
+def test_an_authority_is_named_thirty_days_before_it_expires(days, expected):
+    at_ms = clock.now_ms() + days * 86_400_000
+    security = access_pb2.SecurityStatus(authority_expires_at_ms=at_ms)
+    assert check(healthy(), GetSecurity=security) == expected
 
 
 def test_a_role_that_may_not_ask_is_no_error_of_the_cluster_but_a_revoked_key_is():
@@ -272,7 +282,7 @@ def test_a_client_shows_the_findings_of_a_later_version():
 
 def test_a_leader_that_gives_no_verdict_is_neither_ok_nor_without_quorum():
     leader = pb.ClusterInfo(evaluates_health=True)
-    assert check(healthy(), GetClusterInfo=leader) == ["health_unknown"]
+    assert check(GetClusterInfo=leader) == ["health_unknown"]
 
 
 def test_a_clients_link_is_not_blamed_while_stores_are_down():
@@ -287,18 +297,6 @@ def test_a_change_of_leader_is_no_finding():
     changing = healthy()
     changing.copysets_with_leader = 0
     assert check(changing, healthy()) == []
-
-
-def test_a_cluster_of_the_first_release():
-    status = healthy(version="")
-    assert check(status) == []
-    status.copysets_degraded = 1
-    for chunkserver in status.chunkservers[:2]:
-        chunkserver.usage.used_bytes = 98
-    scrubs = [common_pb2.ScrubStatus(store_id=STORES[2], damaged_sectors=1)]
-    assert check(status, ScrubStores=pb.ScrubStoresResponse(stores=scrubs)) == [
-        *("pool_full", "copysets_degraded", "store_full", "store_full", "corruption_found")
-    ]
 
 
 def test_a_chunkserver_that_is_down_leads_nothing():

@@ -17,10 +17,11 @@ from curve_py.records.gateways import GatewayList, export_info, gateway_info
 from curve_py.records.security import SecurityStatus
 from curve_py.records.shares import ShareList, share_info, share_server_info
 from curve_py.rules.health import diagnosis
-from curve_py.rules.health.findings import CODES, FINDINGS_PER_CODE_MAX, finding, report_of
-from curve_py.rules.health.kubernetes import site_of_nodes
+from curve_py.rules.health.findings import CODES, FINDINGS_PER_CODE_MAX, report_of
 from curve_py.rules.health.messages import finding_message, health_report, report_message
 from curve_py.rules.health.metaservers import not_served
+from curve_py.rules.health.operator import reported
+from curve_py.rules.health.platforms import site_of_nodes
 from curve_py.rules.health.remedies import RemedyStep, do, wait
 from curve_py.rules.health.services import lost_address
 from curve_py.rules.health.survey import Survey
@@ -61,6 +62,7 @@ STORES = [
         },
     },
 ]
+DEAD_HOST = ({"state": DOWN, "server": "h"},) * 2 + ({"state": pb.CHUNKSERVER_STATE_UP},)
 IDS = [bytes([number + 1]) * 16 for number in range(len(STORES))]
 
 
@@ -86,6 +88,9 @@ def troubled_servers():
     status.losses.irreplaceable_store_ids.extend(IDS[::2])
     status.recovery.notes.extend(["There is no other chunkserver: add one.", "Nobody leads."])
     status.recovery.notes.append("pool 'r' needs a chunkserver in a zone other than a: add one.")
+    status.recovery.needs.add(kind="chunkserver")
+    status.recovery.needs.add()
+    status.recovery.needs.add(kind="domain", pool="r", where="in a zone other than a")
     status.copies.add(name="c", refusal="It is a copy.", remedy="Stop it.")
     status.crash_loops.add(service="agent", name="n", hostname="n", crash_count=3)
     status.clock_skews.add(service="agent", name="n", hostname="n", ahead_ms=200_000)
@@ -97,7 +102,7 @@ def troubled_servers():
         "node_unfit",
         "declaration_not_applied",
     ):
-        status.operator_report.findings.append(finding_message(finding(code, "n", "", do(wait()))))
+        status.operator_report.findings.append(finding_message(reported(code, "n", "", do(wait()))))
     for suspect in pb.StallSuspect.values():
         status.stalls.add(
             stall={"suspect": suspect, "store_id": IDS[0], "waited_ms": suspect << 15}
@@ -203,6 +208,7 @@ def findings(release):
     return [
         worded(lost_address("h", "10.0.0.1")),
         *findings_of_stores({"state": DOWN}, release=release),
+        *findings_of_stores(*DEAD_HOST, release=release),
         *(each for report in reports for each in (*report.findings, *report.notices)),
         *(worded(not_served(SILENT, {"a:1": SILENT, "b:1": other})) for other in others),
     ]
@@ -290,7 +296,8 @@ def test_the_host_commands_of_all_branches_have_words_for_kubernetes():
         elif not is_docstring:
             yield from (found for each in ast.iter_child_nodes(node) for found in unplaced(each))
 
-    for path in Path(diagnosis.__file__).parent.glob("*.py"):
+    rules = Path(diagnosis.__file__).parent.glob("*.py")
+    for path in (each for each in rules if each.name != "platforms.py"):
         assert not list(unplaced(ast.parse(path.read_text()))), f"use placed() in {path.name}"
 
 

@@ -13,8 +13,8 @@ from curve_py.proto import gateway_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.gateways import GatewayList, gateway_info
 from curve_py.rules.health.diagnosis import diagnose
-from curve_py.rules.health.kubernetes import site_of_nodes
 from curve_py.rules.health.metaservers import not_served
+from curve_py.rules.health.platforms import site_of_nodes
 from curve_py.rules.health.survey import Survey
 from curve_py.types import uuid_text
 

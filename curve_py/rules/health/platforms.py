@@ -1,37 +1,26 @@
-"""Words the remedies for the place where they are read, and says what the operator will do.
+"""Words the remedies for the platform on which they are read: hosts, `curve up` or Kubernetes.
 
 Every finding passes through `Site.worded`. A step about a server of the Helm release gets the words
 that its rule gave to `placed`, or else those of its action here. Any other step keeps the words for
-hosts, so a cluster may have gateways and clients on both sides.
-Invariant: a finding names only those plans of the operator that it has reported lately. Pure.
+hosts, so a cluster may have gateways and clients on both sides. Pure.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import starmap
 from string import Template
 
 from curve_py.chart import RECOVERING, Chart, chart_of
 from curve_py.errors import CurveError
 from curve_py.proto import health_pb2, meta_pb2
-from curve_py.rules.health.findings import Finding
-from curve_py.rules.health.remedies import (
-    Action,
-    Condition,
-    PlacedStep,
-    Remedy,
-    RemedyStep,
-    do,
-    otherwise,
-    reworded,
-    sentences,
-    wait,
-)
+from curve_py.rules.health.causes import with_causes
+from curve_py.rules.health.findings import CODES, Draft, Finding, HealthReport, report_of
+from curve_py.rules.health.remedies import Action, Advice, PlacedStep, RemedyStep, sentences
 from curve_py.rules.health.survey import Survey
-from curve_py.rules.health.wording import store_id
-from curve_py.types import uuid_text
+from curve_py.rules.health.wording import is_own_machine, store_id
 
 # `$text` stands for the words on hosts. `placed` explains the other names.
 _ACTIONS: dict[str, str] = {
@@ -47,18 +36,8 @@ _ACTIONS: dict[str, str] = {
     ),
     Action.REATTACH: "$text (for a claim, delete the Pods that use it)",
 }
-_ITS_LOG = "$text (`$kubectl logs $pod`)"
 _WHICH_POD = " (find the POD with `$kubectl get pods,services -o wide`)"
-# The findings that end when the operator has replaced or restarted a server, or grown its claim.
-_ABSENT = {
-    "chunkserver_down",
-    "chunkserver_gone",
-    "chunkserver_maintenance",
-    "metaserver_down",
-    "metaserver_changing",
-}
 _OF_NODES = ("agent", "csi-node", "share-server")  # these services have the name of their node
-_SMALL = {"store_full", "store_nearly_full", "store_not_grown"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,49 +47,35 @@ class Site:
     chart: Chart | None = None
     inside: Mapping[str, bool] = field(default_factory=dict)  # any other is where the servers are
     pods: Mapping[str, health_pb2.ServerPod] = field(default_factory=dict)
-    plans: health_pb2.OperatorPlans = field(default_factory=health_pb2.OperatorPlans)
+    local: Container[str] = ()  # the servers that `curve up` starts
 
-    def worded(self, found: Finding) -> Finding:
-        placed = (reworded(each, list(self._steps(each, found.subject))) for each in found.remedies)
-        remedies = [each for each in placed if each]
-        if plan := self._plan(found):
-            is_lost = found.subject in self.pods and self.pods[found.subject].is_lost
-            if is_lost and found.code in _ABSENT:  # nothing would bring the server back
-                remedies = [each for each in remedies if each.condition == Condition.DISK_LOST]
-            later = (otherwise(*r.steps) if r.condition == Condition.NONE else r for r in remedies)
-            remedies = [do(wait(f"for the operator, which {plan.rstrip('.')}")), *later]
-        return replace(found, remedy=sentences(remedies), remedies=tuple(remedies))
+    def report(self, drafts: Iterable[Draft], others: Iterable[Finding] = ()) -> HealthReport:
+        return report_of([*starmap(self.worded, with_causes(drafts)), *others])
 
-    def _plan(self, found: Finding) -> str:
-        pod = self.pods.get(found.subject) or health_pb2.ServerPod()
-        if found.code in _ABSENT:
-            return pod.replacement or pod.restart
-        if found.code in _SMALL:
-            return pod.growth
-        if found.code == "mixed_versions":
-            return self.plans.rollout
-        if found.code == "device_not_served":
-            return self.plans.failovers.get(found.subject.partition("/")[0], "")
-        return ""
+    def worded(self, draft: Draft, cause: Draft | None = None) -> Finding:
+        placed = ((each, list(self._steps(each, draft.subject))) for each in draft.remedies)
+        remedies = tuple(each.worded(steps) for each, steps in placed if steps)
+        code, text = draft.code, sentences(remedies)
+        link = (cause.code, cause.subject) if cause else ("", "")
+        return Finding(code, CODES[code][0], draft.subject, draft.message, text, remedies, *link)
 
-    def _steps(self, remedy: Remedy, subject: str) -> Iterator[RemedyStep]:
+    def _steps(self, remedy: Advice, subject: str) -> Iterator[RemedyStep]:
         for each in remedy.steps:
             plain = RemedyStep(each.action, each.text, each.subject, each.argv, each.host)
             own = each.subject or subject
             is_inside = self.inside.get(own, self.inside.get(subject, self.chart is not None))
-            words = each.on_kubernetes if isinstance(each, PlacedStep) else self._words(each, own)
+            words = (
+                each.on_kubernetes if isinstance(each, PlacedStep) else _ACTIONS.get(each.action)
+            )
             if is_inside and words is not None:
                 # Steps that differ only in their subject are printed once, with all their Pods.
                 alike = [s.subject or subject for s in remedy.steps if s.text == each.text]
                 action = Action.INVESTIGATE if each.argv else each.action
                 plain = RemedyStep(action, self._filled(words, each.text, alike), each.subject)
+            elif own in self.local and each.action == Action.START:
+                plain = replace(plain, text=f"{each.text} with `curve up`")
             if plain.text:
                 yield plain
-
-    def _words(self, step: RemedyStep, subject: str) -> str | None:
-        if subject in self.pods and re.search(r"\bits log\b", step.text):
-            return _ITS_LOG
-        return _ACTIONS.get(step.action)
 
     def _filled(self, words: str, text: str, subjects: Sequence[str]) -> str:
         pods = [self.pods.get(each) or health_pb2.ServerPod() for each in subjects]
@@ -134,18 +99,17 @@ def site_of(survey: Survey) -> Site:
     inside = {f"{e.node_id}/{e.volume_name}": e.on_kubernetes for e in status.device_troubles}
     inside |= {e.name: e.on_kubernetes for e in status.crash_loops if e.service in _OF_NODES}
     if (chart := chart_of(status.leader.helm_release)) is None:
-        return Site(inside=inside)
-    report = status.operator_report
-    reported = {id_: pod for pod in report.plans.pods for id_ in pod.server_ids}
+        local = {store_id(each) for each in survey.stores if is_own_machine(each.data_address)}
+        return Site(inside=inside, local=local | {*filter(is_own_machine, survey.nodes)})
     pods = dict(site_of_nodes(survey.nodes, status.leader.helm_release).pods)
     for member in status.leader.members:
-        if pod := reported.get(uuid_text(member.node_id)):
+        if (pod := survey.pod_of(member.node_id)).name:
             pods[member.grpc_address] = pod
     taken = {each.hostname for each in survey.stores if each.state == meta_pb2.CHUNKSERVER_STATE_UP}
     for store in survey.stores:
         subject, name = store_id(store), store.hostname  # a new leader has not heard that name
-        if subject in reported:
-            pods[subject] = reported[subject]
+        if (pod := survey.pod_of(store.store_id)).name:
+            pods[subject] = pod
         elif name and not name.startswith(f"{chart.name}-chunkserver"):
             inside[subject] = False
         elif name and (store.state == meta_pb2.CHUNKSERVER_STATE_UP or name not in taken):
@@ -157,7 +121,7 @@ def site_of(survey: Survey) -> Site:
     for worker in (each for each in status.crash_loops if each.service == "worker"):
         inside[worker.name] = worker.hostname.startswith(f"{chart.name}-")
         pods[worker.name] = health_pb2.ServerPod(name=worker.hostname)
-    return Site(chart, inside, pods, report.plans)
+    return Site(chart, inside, pods)
 
 
 def site_of_nodes(nodes: Mapping[str, meta_pb2.NodeStatus | CurveError], release: str) -> Site:
@@ -168,4 +132,5 @@ def site_of_nodes(nodes: Mapping[str, meta_pb2.NodeStatus | CurveError], release
     for address in nodes:
         if service := re.fullmatch(r"((.+)-metaserver-\d+)\.([^.]+)\.svc\b.*", address):
             names[address], chart = service[1], chart or Chart(service[3], service[2])
-    return Site(chart, pods={a: health_pb2.ServerPod(name=name) for a, name in names.items()})
+    pods = {address: health_pb2.ServerPod(name=name) for address, name in names.items()}
+    return Site(chart, pods=pods, local={*filter(is_own_machine, nodes)})
