@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 from harness.chart import CHART, manifests, pods, render, template
-from harness.releases import RELEASES
+from harness.releases import PREVIOUS
 
 from curve_py.rules.store_memory import memory_needed_bytes
 from curve_py.types import log_bytes
@@ -196,49 +196,6 @@ def test_given_resources_win_over_the_size_of_the_store(resources, memory):
     assert (rendered.get("requests") or {}).get("memory") == memory
 
 
-@pytest.mark.parametrize("version", RELEASES)
-def test_the_values_of_a_release_are_enough(tmp_path, version):
-    chart = shutil.copytree(CHART, tmp_path / "chart")
-    shutil.copy(Path(__file__).with_name(f"values-{version}.yaml"), chart / "values.yaml")
-    objects = render({"metaserver": {"bootstrap": True}}, chart=chart)
-    assert claim_classes(objects) == ({None} if version == "0.1.0" else claim_classes(render()))
-    script = objects["ConfigMap", "curve-config"]["data"]["chunkserver.sh"]
-    assert ('data_bytes = "80GiB"' in script) == (version == "0.1.0")
-    large = {"dataBytes": "4TiB"}
-    automatic = large | {"resources": {"requests": {"memory": "auto"}}}
-    memory = chunkserver_resources(large)["requests"]["memory"]
-    released = chunkserver_resources(large, chart=chart)["requests"]
-    assert released["memory"] == ("512Mi" if version in ("0.1.0", "0.2.0") else memory)
-    requests = chunkserver_resources(automatic, chart=chart)["requests"]
-    assert requests == {"cpu": released["cpu"], "memory": memory}
-    key = ("Deployment", "curve-share-server")
-    requested = {"requests": {"cpu": "1", "memory": "1Gi"}}  # the releases had other defaults
-    alike = {"csi": {"sidecarResources": requested}}
-    alike |= {name: {"resources": requested} for name in ("shares", "workers")}
-    assert render(alike, chart=chart)[key] == render(alike)[key]
-    assert render({"shares": {"replicas": 2}}, chart=chart)[key]["spec"]["replicas"] == 2
-    assert key not in render({"shares": {"enabled": False}}, chart=chart)
-    changed_blocks = {"snapshots": {"metadata": METADATA}}
-    old = controller_containers(
-        render(changed_blocks, chart=chart, apis=["cbt.storage.k8s.io/v1alpha1"])
-    )
-    new = controller_containers(render(changed_blocks, apis=["cbt.storage.k8s.io/v1alpha1"]))
-    for name in ("snapshotter", "snapshot-metadata"):
-        assert (old[name]["image"], old[name]["args"]) == (new[name]["image"], new[name]["args"])
-    key = ("VolumeSnapshotClass", "curve")
-    assert render(chart=chart, apis=SNAPSHOT_APIS)[key] == render(apis=SNAPSHOT_APIS)[key]
-    key = ("StatefulSet", "curve-gateway")
-    assert key not in objects
-    gateways = {"gateways": GATEWAYS["gateways"] | {"besideClients": False}} | alike
-    assert render(gateways, chart=chart)[key] == render(gateways)[key]
-    backups = {"backups": BACKUPS} | alike
-    old, new = (render(backups, chart=c, apis=SNAPSHOT_APIS) for c in (chart, CHART))
-    for key in (("Deployment", "curve-worker"), ("VolumeSnapshotClass", "curve-backup")):
-        assert old[key] == new[key]
-    name = "curve-csi-controller"
-    assert pods(old)[name]["volumes"] == pods(new)[name]["volumes"]
-
-
 @pytest.mark.parametrize(
     ("files", "flag"),
     [
@@ -258,6 +215,27 @@ def test_a_restore_begins_only_empty_metaservers_and_creates_nothing(tmp_path, f
     command = ["sh", "-ec", script.replace("/data/meta", str(tmp_path))]
     pod = {"PATH": os.defpath, "ordinal": "1", "FOUNDING_RECORD": "record"}
     assert subprocess.check_output(command, env=pod, text=True) == flag
+
+
+def chart_with(defaults, tmp_path):
+    """As `helm upgrade --reuse-values` sees the chart."""
+    chart = shutil.copytree(CHART, tmp_path / "chart")
+    (chart / "values.yaml").write_text(defaults)
+    return chart
+
+
+@pytest.mark.parametrize("values", [{}, GATEWAYS, {"backups": BACKUPS}])
+def test_the_values_of_the_previous_release_are_enough(tmp_path, values):
+    chart = chart_with(Path(__file__).with_name(f"values-{PREVIOUS}.yaml").read_text(), tmp_path)
+    old, new = (render(values, chart=each, apis=SNAPSHOT_APIS) for each in (chart, CHART))
+    assert old.keys() == new.keys()
+    for name in ("curve-worker", "curve-share-server", "curve-csi-controller"):
+        assert pods(old)[name] == pods(new)[name]
+
+
+def test_the_values_of_an_earlier_release_are_refused_with_the_remedy(tmp_path):
+    chart = chart_with("metaserver: {replicas: 3}", tmp_path)
+    assert "--reset-then-reuse-values" in template({}, chart=chart).stderr
 
 
 def test_bootstrap_has_no_effect_on_an_empty_metaserver():

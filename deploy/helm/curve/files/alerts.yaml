@@ -55,8 +55,7 @@ groups:
         annotations:
           summary: The leading metaserver exports no findings, so most alerts cannot fire.
           remedy: >-
-            Run `curve health`, and read the leader's log. Upgrade metaservers that are older than
-            version 0.4.0.
+            Run `curve health`, and read the leader's log.
       - alert: CurveMaintenanceLong
         expr: |-
           max by (job, subject) (last_over_time(

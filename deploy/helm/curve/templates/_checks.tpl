@@ -78,7 +78,7 @@ nodeAffinity:
 - { name: agents, role: agent, nodes: 0, scheduling: {{ pick $values.csi "nodeSelector" "tolerations" | toJson }} }
 {{- end }}
 {{- range $name := list "workers" "gateways" }}
-{{- $group := include (print "curve." $name) $ | fromYaml }}
+{{- $group := get $values $name }}
 {{- if $group.enabled }}
 - name: {{ $name }}
   role: servers
@@ -165,10 +165,8 @@ volumes: [{ name: host, hostPath: { path: / } }]
 
 {{/* The priority classes of the chart's Pods, as JSON. */}}
 {{- define "curve.priorityClasses" -}}
-{{- $critical := "system-cluster-critical" -}}
-{{- $classes := list .Values.metaserver.priorityClassName .Values.chunkserver.priorityClassName (dig "priorityClassName" $critical (default dict .Values.operator)) (dig "controllerPriorityClassName" $critical .Values.csi) (dig "nodePriorityClassName" "system-node-critical" .Values.csi) -}}
-{{- range list "curve.workers" "curve.shares" "curve.gateways" -}}
-{{- $group := include . $ | fromYaml -}}
+{{- $classes := list .Values.metaserver.priorityClassName .Values.chunkserver.priorityClassName .Values.operator.priorityClassName .Values.csi.controllerPriorityClassName .Values.csi.nodePriorityClassName -}}
+{{- range $group := list .Values.workers .Values.shares .Values.gateways -}}
 {{- if $group.enabled }}{{ $classes = append $classes $group.priorityClassName }}{{ end -}}
 {{- end -}}
 {{- compact $classes | uniq | toJson -}}

@@ -1,7 +1,6 @@
 {{/*
 The servers' own claims: which StorageClass they get, and the changes that Kubernetes would refuse
 half way through an upgrade. Templates here take a dict with `root` and `component`.
-`helm upgrade --reuse-values` brings no new defaults, so a value that version 0.1.0 lacks may be missing.
 */}}
 
 {{- define "curve.hostClass" -}}

@@ -216,56 +216,19 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- include "curve.scheduling" (dict "nodeSelector" .nodeSelector "tolerations" (prepend (default list .tolerations) $leaves)) -}}
 {{- end -}}
 
-{{/* Takes `values`, the `key` of the class in them, and its `default` for the values of earlier versions. */}}
-{{- define "curve.priorityClass" -}}
-{{- with dig .key .default (default dict .values) }}priorityClassName: {{ quote . }}{{ end -}}
-{{- end -}}
-
 {{/* Of the operator and the Jobs. By default they may run wherever the metaservers may. */}}
 {{- define "curve.operatorScheduling" -}}
-{{- $operator := default dict .Values.operator -}}
 affinity: {{- include "curve.nodeAffinity" (dict "root" .) | nindent 2 }}
-{{- include "curve.promptScheduling" (dict "nodeSelector" $operator.nodeSelector "tolerations" (default .Values.metaserver.tolerations $operator.tolerations)) -}}
+{{- include "curve.promptScheduling" (dict "nodeSelector" .Values.operator.nodeSelector "tolerations" (default .Values.metaserver.tolerations .Values.operator.tolerations)) -}}
 {{- end -}}
 
 {{- define "curve.operatorResources" -}}
-{{- (default dict .Values.operator).resources | default .Values.csi.controllerResources | toYaml -}}
+{{- .Values.operator.resources | default .Values.csi.controllerResources | toYaml -}}
 {{- end -}}
 
-{{/* The values of `shares` as YAML. `helm upgrade --reuse-values` from 0.1.0 ignores values.yaml, so its
-     defaults are repeated here. */}}
-{{- define "curve.shares" -}}
-{{- $shares := dict "enabled" true "replicas" 3 "directory" "/var/lib/curve-share-server" "leaseSeconds" 15 "graceSeconds" 20 "priorityClassName" "system-cluster-critical" "resources" (dict "requests" (dict "cpu" "10m" "memory" "256Mi")) -}}
-{{- range $key, $value := .Values.shares }}{{ $_ := set $shares $key $value }}{{ end -}}
-{{- toYaml $shares -}}
-{{- end -}}
-
-{{/* The values of `gateways` as YAML, with their defaults for the same reason. */}}
-{{- define "curve.gateways" -}}
-{{- $gateways := dict "enabled" false "replicas" 2 "priorityClassName" "system-cluster-critical" "resources" (dict "requests" (dict "cpu" "250m" "memory" "256Mi")) -}}
-{{- range $key, $value := .Values.gateways }}{{ $_ := set $gateways $key $value }}{{ end -}}
-{{- toYaml $gateways -}}
-{{- end -}}
-
-{{/* The values of `workers` as YAML, with their defaults for the same reason. */}}
-{{- define "curve.workers" -}}
-{{- $workers := dict "enabled" true "replicas" 1 "backupsMax" 2 "priorityClassName" "system-cluster-critical" "resources" (dict "requests" (dict "cpu" "10m" "memory" "400Mi")) -}}
-{{- range $key, $value := .Values.workers }}{{ $_ := set $workers $key $value }}{{ end -}}
-{{- toYaml $workers -}}
-{{- end -}}
-
-{{/* The values of `backups` as YAML, with their defaults for the same reason. */}}
-{{- define "curve.backups" -}}
-{{- $backups := dict "className" "curve-backup" "deletionPolicy" "Retain" "keySecret" "curve-backup-key" -}}
-{{- range $key, $value := .Values.backups }}{{ $_ := set $backups $key $value }}{{ end -}}
-{{- toYaml $backups -}}
-{{- end -}}
-
-{{/* The values of `snapshots` as YAML, with their defaults and their sidecars' images for the same reason. */}}
+{{/* The values of `snapshots` as YAML, with their sidecars' images. */}}
 {{- define "curve.snapshots" -}}
-{{- $snapshots := dict "enabled" true "groups" false "createClasses" "auto" "className" "curve" "defaultClass" true "deletionPolicy" "Delete" "metadata" (dict "enabled" false) -}}
-{{- range $key, $value := .Values.snapshots }}{{ $_ := set $snapshots $key $value }}{{ end -}}
-{{- $_ := set $snapshots "image" (.Values.csi.sidecars.snapshotter | default "registry.k8s.io/sig-storage/csi-snapshotter:v8.4.0") -}}
+{{- $snapshots := merge (dict "image" .Values.csi.sidecars.snapshotter) .Values.snapshots -}}
 {{- /* The sidecar and the object that announces it must both fit the CRD. */ -}}
 {{- $isAlpha := and (.Capabilities.APIVersions.Has "cbt.storage.k8s.io/v1alpha1") (not (.Capabilities.APIVersions.Has "cbt.storage.k8s.io/v1beta1")) -}}
 {{- $image := .Values.csi.sidecars.snapshotMetadata | default (print "registry.k8s.io/sig-storage/csi-snapshot-metadata:" ($isAlpha | ternary "v0.1.0" "v1.0.0")) -}}

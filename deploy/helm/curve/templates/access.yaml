@@ -1,7 +1,7 @@
 {{- $name := include "curve.name" . -}}
 {{- $accounts := list "metaserver" "node" -}}
-{{- if (include "curve.shares" . | fromYaml).enabled }}{{ $accounts = append $accounts "share-server" }}{{ end -}}
-{{- if (include "curve.gateways" . | fromYaml).enabled }}{{ $accounts = append $accounts "gateway" }}{{ end -}}
+{{- if .Values.shares.enabled }}{{ $accounts = append $accounts "share-server" }}{{ end -}}
+{{- if .Values.gateways.enabled }}{{ $accounts = append $accounts "gateway" }}{{ end -}}
 {{- range $accounts }}
 apiVersion: v1
 kind: ServiceAccount

@@ -1,5 +1,5 @@
 {{- $name := include "curve.name" . -}}
-{{- $backups := include "curve.backups" . | fromYaml -}}
+{{- $backups := .Values.backups -}}
 {{- if and $backups.url (include "curve.createsClass" (dict "root" . "api" "snapshot.storage.k8s.io/v1/VolumeSnapshotClass")) }}
 {{- if eq $backups.className (include "curve.snapshots" . | fromYaml).className }}
 {{- fail "backups.className and snapshots.className must differ" }}

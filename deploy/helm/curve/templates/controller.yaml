@@ -1,6 +1,6 @@
 {{- $name := include "curve.name" . -}}
 {{- $snapshots := include "curve.snapshots" . | fromYaml -}}
-{{- $backups := include "curve.backups" . | fromYaml -}}
+{{- $backups := .Values.backups -}}
 {{- /* The newer sidecars read attributes classes by the API of Kubernetes 1.34. The older ones read the beta
        API, and their resizer would wait for it for ever where it is not served. */ -}}
 {{- $isOlder := semverCompare "<1.34.0-0" .Capabilities.KubeVersion.Version -}}
@@ -27,7 +27,7 @@ spec:
         app.kubernetes.io/component: csi-controller
     spec:
       serviceAccountName: {{ $name }}-csi-controller
-      {{ include "curve.priorityClass" (dict "values" .Values.csi "key" "controllerPriorityClassName" "default" "system-cluster-critical") }}
+      {{ with .Values.csi.controllerPriorityClassName }}priorityClassName: {{ quote . }}{{ end }}
       securityContext:
         {{- include "curve.user" . | nindent 8 }}
         fsGroupChangePolicy: OnRootMismatch   # A repository on a volume has many files.

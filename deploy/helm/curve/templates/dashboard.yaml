@@ -1,5 +1,5 @@
 {{- $name := include "curve.name" . -}}
-{{- $ingress := dig "ingress" dict (default dict .Values.dashboard) -}}
+{{- $ingress := .Values.dashboard.ingress -}}
 {{- if $ingress.host }}
 apiVersion: v1
 kind: Service

@@ -1,5 +1,5 @@
 {{- $name := include "curve.name" . -}}
-{{- $gateways := include "curve.gateways" . | fromYaml -}}
+{{- $gateways := .Values.gateways -}}
 {{- $selector := dict "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/component" "gateway" -}}
 {{- if $gateways.enabled }}
 {{- $besideClients := ne "false" (toString $gateways.besideClients) }}

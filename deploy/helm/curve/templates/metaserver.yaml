@@ -111,10 +111,10 @@ spec:
             - { name: KEYRING_FILE, value: /etc/curve/keyring/keyring }
             - name: CURVE_TLS_NAMES
               value: {{ $name }}-metaserver.{{ .Release.Namespace }}.svc,$(POD_NAME).{{ .Release.Namespace }}.svc
-                {{- if dig "ingress" "host" "" (default dict .Values.dashboard) }},{{ $name }}-dashboard.{{ .Release.Namespace }}.svc{{ end }}
+                {{- if .Values.dashboard.ingress.host }},{{ $name }}-dashboard.{{ .Release.Namespace }}.svc{{ end }}
             - { name: CURVE_KUBERNETES_AUDIENCE, value: {{ include "curve.audience" . | quote }} }
             - { name: CURVE_KUBERNETES_ACCOUNTS, value: {{ include "curve.accountRoles" . | quote }} }
-            {{- if (include "curve.workers" . | fromYaml).enabled }}
+            {{- if .Values.workers.enabled }}
             - { name: CURVE_START_WORKER, value: "false" }
             {{- else }}
             - { name: TMPDIR, value: /run/curve }   # The worker that it starts needs one.

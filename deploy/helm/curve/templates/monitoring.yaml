@@ -1,10 +1,10 @@
 {{- $name := include "curve.name" . -}}
-{{- $monitoring := default dict .Values.monitoring -}}
+{{- $monitoring := .Values.monitoring -}}
 {{- $job := $monitoring.job | default (printf "curve/%s/%s" .Release.Namespace $name) -}}
 {{- $labels := merge (include "curve.labels" . | fromYaml) (default dict $monitoring.labels) -}}
-{{- if dig "podMonitor" "enabled" false $monitoring }}
-{{- $interval := dig "podMonitor" "interval" "30s" $monitoring }}
-{{- $shares := include "curve.shares" . | fromYaml }}
+{{- if $monitoring.podMonitor.enabled }}
+{{- $interval := $monitoring.podMonitor.interval }}
+{{- $shares := .Values.shares }}
 {{- $hostPorts := dict }}
 {{- if and .Values.csi.agentInPod .Values.csi.agentMetricsPort }}
 {{- $_ := set $hostPorts "agent" (int .Values.csi.agentMetricsPort) }}
@@ -53,7 +53,7 @@ spec:
         - { action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_node_name] }
     {{- end }}
 {{- end }}
-{{- if dig "prometheusRule" "enabled" false $monitoring }}
+{{- if $monitoring.prometheusRule.enabled }}
 {{- $rules := .Files.Get "files/alerts.yaml" | replace "job=~\"curve.*\"" (printf "job=%q" $job) | fromYaml }}
 {{- $disabled := dig "prometheusRule" "disabledAlerts" list $monitoring }}
 {{- $unknown := $disabled }}
@@ -79,7 +79,7 @@ metadata:
 spec:
   groups: {{- toYaml $groups | nindent 4 }}
 {{- end }}
-{{- if dig "grafanaDashboard" "enabled" false $monitoring }}
+{{- if $monitoring.grafanaDashboard.enabled }}
 {{- $selected := $monitoring.grafanaDashboard.labels | default (dict "grafana_dashboard" "1") }}
 ---
 apiVersion: v1

@@ -1,5 +1,5 @@
-{{- $policy := default dict .Values.networkPolicy -}}
-{{- $gateways := include "curve.gateways" . | fromYaml -}}
+{{- $policy := .Values.networkPolicy -}}
+{{- $gateways := .Values.gateways -}}
 {{- $hasCilium := kindIs "bool" $policy.cilium | ternary $policy.cilium (.Capabilities.APIVersions.Has "cilium.io/v2/CiliumNetworkPolicy") -}}
 {{- /* For each component, the peers that each port admits. An empty list admits everyone. */}}
 {{- $ports := dict }}

@@ -29,11 +29,11 @@ spec:
     spec:
       serviceAccountName: {{ $name }}-node
       automountServiceAccountToken: false
-      {{ include "curve.priorityClass" (dict "values" $.Values.csi "key" "nodePriorityClassName" "default" "system-node-critical") }}
+      {{ with $.Values.csi.nodePriorityClassName }}priorityClassName: {{ quote . }}{{ end }}
       {{- include "curve.imagePullSecrets" $ | nindent 6 }}
       # A minute for a successor, a minute for volumes that are being unmounted, then the last sync.
       terminationGracePeriodSeconds: 180
-      hostPID: true   # for the host's modprobe, and to take the devices from an agent of 0.1.0
+      hostPID: true   # for the host's modprobe, and to take the devices from an agent without a holder
       hostNetwork: true   # I/O must not depend on other pods
       dnsPolicy: ClusterFirstWithHostNet
       affinity:
@@ -141,7 +141,7 @@ spec:
     spec:
       serviceAccountName: {{ $name }}-node
       automountServiceAccountToken: false
-      {{ include "curve.priorityClass" (dict "values" $.Values.csi "key" "nodePriorityClassName" "default" "system-node-critical") }}
+      {{ with $.Values.csi.nodePriorityClassName }}priorityClassName: {{ quote . }}{{ end }}
       {{- include "curve.imagePullSecrets" $ | nindent 6 }}
       terminationGracePeriodSeconds: 90   # the keeper waits a minute if no agent runs
       hostNetwork: true
@@ -171,7 +171,7 @@ spec:
             - name: NODE_NAME
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - { name: ZONE, value: {{ .name | quote }} }
-            {{- if eq "false" (toString (default dict $.Values.snapshots).syncFirst) }}
+            {{- if eq "false" (toString $.Values.snapshots.syncFirst) }}
             - { name: CURVE_SYNC_BEFORE_SNAPSHOTS, value: "false" }
             {{- end }}
           securityContext:

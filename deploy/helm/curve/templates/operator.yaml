@@ -1,6 +1,6 @@
 {{- $name := include "curve.name" . -}}
-{{- $security := default dict .Values.security -}}
-{{- $backups := include "curve.backups" . | fromYaml -}}
+{{- $security := .Values.security -}}
+{{- $backups := .Values.backups -}}
 {{- if has .Values.existingSecret (list (print $name "-keyring") (print $name "-clients")) }}
 {{- fail (printf "The operator writes the Secret %s. Copy yours to another name, and give that as existingSecret." .Values.existingSecret) }}
 {{- end -}}
@@ -13,8 +13,8 @@
 {{- fail (printf "The policy %s needs either `all: true`, or some of pools, namespaces and labels." .name) }}
 {{- end }}
 {{- end }}
-{{- $failover := ne "false" (toString (default dict .Values.operator).nodeFailover) }}
-{{- $replacesPods := (default dict .Values.operator).replacePods }}
+{{- $failover := ne "false" (toString .Values.operator.nodeFailover) }}
+{{- $replacesPods := .Values.operator.replacePods }}
 {{- if not (kindIs "bool" $replacesPods) }}{{ $replacesPods = $failover }}{{ end }}
 # Keeps the keyring, provisions host directories, lets the cluster form once, restarts the servers
 # after an upgrade, guards drains and releases the Pods of dead nodes (csi_driver/operator).
@@ -40,7 +40,7 @@ spec:
         app.kubernetes.io/component: operator
     spec:
       serviceAccountName: {{ $name }}-operator
-      {{ include "curve.priorityClass" (dict "values" .Values.operator "key" "priorityClassName" "default" "system-cluster-critical") }}
+      {{ with .Values.operator.priorityClassName }}priorityClassName: {{ quote . }}{{ end }}
       securityContext:
         {{- include "curve.user" . | nindent 8 }}
         fsGroupChangePolicy: OnRootMismatch   # A repository on a volume has many files.
@@ -95,9 +95,9 @@ spec:
             - {{ printf "--auto-stores=%s" . | quote }}
             {{- end }}
             {{- end }}
-            {{- $operator := default dict .Values.operator }}
-            {{- if and (dig "replaceNodes" true $operator) (not (include "curve.recovery" .)) }}
-            - --replace-after-seconds={{ dig "replaceAfterSeconds" 300 $operator | int }}
+            {{- $operator := .Values.operator }}
+            {{- if and $operator.replaceNodes (not (include "curve.recovery" .)) }}
+            - --replace-after-seconds={{ $operator.replaceAfterSeconds | int }}
             {{- end }}
             {{- range $flag, $entries := dict "repository" .Values.repositories "policy" .Values.policies }}
             {{- $seen := dict }}

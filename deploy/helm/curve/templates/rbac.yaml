@@ -1,6 +1,6 @@
 {{- $name := include "curve.name" . -}}
 {{- $snapshots := include "curve.snapshots" . | fromYaml -}}
-{{- $backups := include "curve.backups" . | fromYaml -}}
+{{- $backups := .Values.backups -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:

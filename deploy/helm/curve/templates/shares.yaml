@@ -1,5 +1,5 @@
 {{- $name := include "curve.name" . -}}
-{{- $shares := include "curve.shares" . | fromYaml -}}
+{{- $shares := .Values.shares -}}
 {{- $selector := dict "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/component" "share-server" -}}
 {{- if $shares.enabled }}
 {{- if lt (int $shares.graceSeconds) (int $shares.leaseSeconds) }}

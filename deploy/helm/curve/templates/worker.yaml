@@ -1,6 +1,6 @@
 {{- $name := include "curve.name" . -}}
-{{- $workers := include "curve.workers" . | fromYaml -}}
-{{- $backups := include "curve.backups" . | fromYaml -}}
+{{- $workers := .Values.workers -}}
+{{- $backups := .Values.backups -}}
 {{- $selector := dict "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/component" "worker" -}}
 {{- if $workers.enabled }}
 # This account has no rights in Kubernetes. A cloud can bind access to a bucket to it.
