@@ -236,11 +236,6 @@ class Heartbeats:
         self._seen_mark = answer.mark or self._seen_mark
         self._store.native.exchange_marks(self._seen_mark)
         self._registration.header.Clear()
-        if answer.chunkserver.shared_disk != self._registration.shared_disk:
-            raise UnavailableError(
-                "The leading metaserver is too old to keep replicas apart on a shared disk.",
-                "Upgrade the metaservers, or remove the setting shared_disk.",
-            )
         self._is_registered, self._obstacle = True, ""
 
     async def beat(self) -> None:

@@ -40,7 +40,6 @@ _GAUGES = declare(
     sessions="Open client sessions.",
     blocks_reserved="Blocks set aside for accepted writes that have not been flushed yet.",
     blocks_pending_free="Released blocks that become free with the next checkpoint.",
-    pages_total="The older name of `curve_chunkserver_pages_max`.",
     pages_free="Free metadata pages.",
     wal_torn_tail="1 if the WAL ended in an incomplete append at the last start, as after a crash.",
     wal_damaged="1 if the last start found corruption in the WAL.",
@@ -177,7 +176,6 @@ class _Store(Collector):
         usage = store_report(status | {"copysets": ()}).usage
         for key, spec in _USAGE.items():
             yield spec.single(getattr(usage, key))
-        yield _PAGES_MAX.single(status.get("gauges", {}).get("pages_total", 0))
         memory = self._memory.sample(status)
         for key, spec in _MEMORY.items():
             yield spec.single(getattr(memory, key))
@@ -186,7 +184,8 @@ class _Store(Collector):
             yield _MEMORY_AVAILABLE.single(memory.used_bytes + free_bytes)
         delay = self._scrub.delay(status)
         yield _SCRUB_OVERDUE.single(delay.overdue_seconds if delay else 0)
-        for section, specs in (("gauges", _GAUGES), ("counters", _COUNTERS)):
+        gauges = _GAUGES | {"pages_total": _PAGES_MAX}
+        for section, specs in (("gauges", gauges), ("counters", _COUNTERS)):
             for key, value in status.get(section, {}).items():
                 yield specs[key].single(value)
         yield _ACCESS_REFUSALS.single(self._native.refusals()["count"])

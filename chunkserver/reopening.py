@@ -1,7 +1,7 @@
 """The chunkserver's side of curve_py/service/reopening.py: its files, and the report of a fault.
 
-A chunkserver sends no heartbeats while its disk is faulty. Metaservers that are too old for the
-report therefore see it as down too. Thread: never the asyncio loop, which a hung disk can block.
+A chunkserver sends no heartbeats while its disk is faulty.
+Thread: never the asyncio loop, which a hung disk can block.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""Takes the devices from an agent that cannot hand them over: one of version 0.1.0, whose holder
-has no socket, or a worker whose holder was killed.
+"""Takes the devices from an agent that cannot hand them over, because its holder was killed or
+has no socket.
 
 Such an agent takes its devices away on SIGTERM. So its descriptors are copied out of it with
 pidfd_getfd(2), the directory's lock among them, and then it is killed. That needs CAP_SYS_PTRACE

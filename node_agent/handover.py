@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     import asyncio
 
 ENV_DESCRIPTOR = "CURVE_AGENT_HOLDER"
-ENV_CLAIMS = "CURVE_AGENT_HOLDER_CLAIMS"  # set by a holder that answers claims; 0.1.0 does not
+ENV_CLAIMS = "CURVE_AGENT_HOLDER_CLAIMS"  # set by a holder that answers claims
 CRASH_RECORD = "crashes.json"  # in the agent's directory (curve_py/service/crashes.py)
 ENV_EXCUSES = "AGENT_HOLDER_EXCUSES"  # the holder deletes that file when it kills a worker
 WORKER_MODULE = "node_agent.worker"

@@ -68,7 +68,7 @@ class _Worker:
             self.pidfd = pidfds.open_process(self.process.pid)
             undo.pop_all()
         self.is_connected = True
-        self.has_claimed = self.is_waiting = self.has_served = self.is_stopping = False
+        self.is_waiting = self.has_served = self.is_stopping = False
         self.stop_seconds = 0.0  # of its claim
 
     def watched(self) -> list[int]:
@@ -194,11 +194,6 @@ class Supervisor:
         self._failures = 0 if worker.has_served else self._failures + 1
         pause = min(_PAUSE_SECONDS * self._failures, _PAUSE_SECONDS_MAX)
         self._start_at = time.monotonic() + pause
-        succession = self._succession
-        if succession and self._followers and not (worker.has_claimed or succession.claim.instance):
-            # The installation may be back at version 0.1.0, whose worker takes the lock itself.
-            succession.close()
-            self._succession = None
 
     def _listen(self, worker: _Worker) -> None:
         while worker.is_connected and sockets.wait_readable([worker.connection.fileno()], 0):
@@ -223,7 +218,7 @@ class Supervisor:
                         self._held.send_all(worker.connection)
 
     def _take_claim(self, worker: _Worker, claim: handover.Claim) -> None:
-        worker.has_claimed = worker.is_waiting = True
+        worker.is_waiting = True
         worker.stop_seconds = claim.stop_seconds
         if self._succession is not None and self._succession.claim.directory == claim.directory:
             self._succession.claim = claim

@@ -24,7 +24,7 @@ async def refuse_slip(client: AsyncMetaClient, volume: pb.Volume | Share, size_b
     if size_bytes <= 2 * volume.size_bytes:
         return
     pool = await Pools(client).record(volume.pool_name)
-    limit_bytes = SLIP_FACTOR * pool.capacity_bytes  # 0 if an old metaserver does not tell it
+    limit_bytes = SLIP_FACTOR * pool.capacity_bytes
     if pool.HasField("provisionable_bytes") or not 0 < limit_bytes < size_bytes:
         return
     noun = "share" if isinstance(volume, Share) else "volume"

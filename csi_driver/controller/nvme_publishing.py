@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import time
 
-from csi_driver.failures import failed_precondition, unavailable
+from csi_driver.failures import unavailable
 from csi_driver.nvme_host import new_host_nqn
 from curve_py.errors import NoPlacementError
 from curve_py.proto import gateway_pb2
@@ -29,11 +29,6 @@ async def publish_through_gateways(
         volume = await client.call("PublishVolume", request)
     except NoPlacementError as error:  # RESOURCE_EXHAUSTED would say that the node is full
         raise unavailable(f"{error} With the Helm chart, set gateways.enabled.") from None
-    if not _host_nqn(volume, request.node_id):
-        raise failed_precondition(
-            "The metaservers are too old for the transport nvme-tcp. Upgrade all of them, then "
-            f"run `curve volume unpublish {volume.name} --node {request.node_id}`."
-        )
     question = gateway_pb2.GetExportRequest(volume_id=volume.id, wait_ms=_HELD_MS)
     deadline = time.monotonic() + _WAIT_SECONDS
     while not (export := await client.call("GetExport", question)).ready:

@@ -11,7 +11,6 @@ from csi_driver.controller.backups import transfers
 from csi_driver.controller.snapshots.records import delete_snapshot, list_snapshots
 from csi_driver.request.handle import parse_handle, parse_share_handle
 from csi_driver.request.schedule_parameters import DELETED_WITH_VOLUME, Schedules
-from curve_py.errors import UnsupportedError
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.types import POLICY_MARK
@@ -30,11 +29,7 @@ async def delete_scheduled_snapshots(client: AsyncMetaClient, volume_id: str) ->
     handle = share or parse_handle(volume_id)
     if handle is None or (share and share.directory_id):
         return
-    try:
-        snapshots = await list_snapshots(client, volume_id=handle.volume_id)
-    except UnsupportedError:  # these metaservers have no snapshots
-        return
-    for snapshot in snapshots:
+    for snapshot in await list_snapshots(client, volume_id=handle.volume_id):
         is_orphan = snapshot.volume_deleted and snapshot.volume_uuid == handle.uuid
         if is_orphan and snapshot.schedule.startswith((DELETED_WITH_VOLUME, POLICY_MARK)):
             await transfers.cancel(client, snapshot)

@@ -21,7 +21,7 @@ from csi_driver.controller.expansion import expand_volume
 from csi_driver.controller.listing import describe_volume, list_volumes
 from csi_driver.controller.mirrors import membership
 from csi_driver.controller.nvme_publishing import publish_through_gateways
-from csi_driver.controller.schedules import delete_scheduled_snapshots, set_schedules
+from csi_driver.controller.schedules import delete_scheduled_snapshots
 from csi_driver.controller.shares import ShareController
 from csi_driver.controller.snapshot_service import SnapshotController
 from csi_driver.controller.snapshots import clones, sources
@@ -114,8 +114,6 @@ class Controller(SnapshotController):
                 if volume is None:
                     volume = await self._create(name, wanted)
                 wanted.check_served_by(volume)
-                if not volume.schedules:  # older metaservers drop them silently
-                    await set_schedules(self._client, volume.id, wanted.parameters.schedules)
                 answer = describe_volume(volume).volume
             await qos.limit_new_volume(self._client, answer.volume_id, wanted.parameters.limits)
             if joining:

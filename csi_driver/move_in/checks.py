@@ -201,16 +201,14 @@ def _curve_class(api: Api, name: str) -> tuple[Json, str, list[str]]:
     serves = {"name": "OPERATOR_DRIVER", "value": found["provisioner"]}
     images: dict[str, str] = {}
     pull_secrets: list[str] = []
-    ours = "app.kubernetes.io/name=curve,app.kubernetes.io/version!=0.3.0"  # It has no copier.
+    ours = "app.kubernetes.io/name=curve"
     for deployment in api.items("/apis/apps/v1/deployments", labelSelector=ours):
         for container in (spec := deployment["spec"]["template"]["spec"])["containers"]:
             if serves in container.get("env", []):
                 images[deployment["metadata"]["namespace"]] = container["image"]
                 pull_secrets += pull_secrets_of(spec)
     if not images:
-        raise InvalidError(
-            f"No installation of Curve 0.4 or later serves the class {name}.", remedy
-        )
+        raise InvalidError(f"No installation of Curve serves the class {name}.", remedy)
     # The image gets all of the data, so a lookalike in a tenant's namespace must not supply it.
     if len(set(images.values())) > 1:
         raise ConflictError(

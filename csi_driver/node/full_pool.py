@@ -28,7 +28,7 @@ async def open_headroom(client: AsyncMetaClient, volume: pb.Volume) -> bool:
     request = pb.OpenHeadroomRequest(volume_id=volume.id, seconds=HEADROOM_SECONDS, automatic=True)
     try:
         answer: pb.VolumeHeadroom = await client.call("OpenHeadroom", request)
-    except CurveError as error:  # metaservers of version 0.1.0 do not have the call
+    except CurveError as error:
         _log.info("the headroom was not opened", extra={"volume": volume.name, "error": str(error)})
         return False
     if answer.full:

@@ -13,7 +13,7 @@ from csi_driver.failures import CsiError
 from csi_driver.mounter.client import Mounter
 from csi_driver.node.devices import Devices, number_of
 from curve_py.backoff import jittered
-from curve_py.errors import CurveError, UnsupportedError
+from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
 
@@ -30,8 +30,8 @@ async def follow_sync_orders(
         request = pb.TakeSyncOrdersRequest(node_id=node_id, finished_batch=finished)
         try:
             orders = await client.call("TakeSyncOrders", request)
-        except CurveError as error:
-            await asyncio.sleep(jittered(30 if isinstance(error, UnsupportedError) else 1))
+        except CurveError:
+            await asyncio.sleep(jittered(1))
             continue
         try:
             async with asyncio.timeout(_SYNC_SECONDS):

@@ -21,7 +21,7 @@ from curve_py.backup.keys import parse_key
 from curve_py.backup.location import parse_location
 from curve_py.client import Cluster, PolicyInfo, RepositoryInfo
 from curve_py.client.repositories.operations import put
-from curve_py.errors import ConfigError, CurveError, UnsupportedError
+from curve_py.errors import ConfigError, CurveError
 from curve_py.host_errors import explain
 from curve_py.proto.repository_pb2 import PutRepositoryRequest
 from curve_py.rules.cron import cron_meaning
@@ -72,8 +72,6 @@ class Declarations:
         try:
             known = {each.name: each for each in repositories.list()}
             known_policies = {each.name: each for each in policies.list()}
-        except UnsupportedError:  # the upgrade has not reached the leader yet
-            return self._findings
         except CurveError:
             self._due = 0.0
             return self._findings

@@ -151,11 +151,6 @@ class Drains:
 
     def _create_budget(self, owner: ConfigMap, unavailable_max: int) -> None:
         release, servers = self._release, ["metaserver", "chunkserver"]
-        # No Pod with two budgets can be evicted, and `kubectl apply` leaves those of 0.2.0.
-        for server in servers:
-            with unless_gone():
-                older = self._name.removesuffix("servers") + server
-                release.api.delete(PodDisruptionBudget, older, namespace=release.namespace)
         selector = {
             "matchLabels": {INSTANCE_LABEL: release.name},
             "matchExpressions": [

@@ -1,7 +1,7 @@
 """Asks the leading metaserver which nodes it hears, and gives it the operator's findings.
 
-Neither call raises, because the operator must also work while the metaservers are away or of an
-older version. Both block for a few seconds at most; any thread.
+Neither call raises, because the operator must also work while the metaservers are away.
+Both block for a few seconds at most; any thread.
 """
 
 from __future__ import annotations

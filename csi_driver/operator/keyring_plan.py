@@ -49,7 +49,7 @@ def planned(kept: Kept, wanted: Wanted, users_authority: Authority | None) -> Ke
             goal = replace(goal, authority=users_authority or create_authority())
             kept = replace(kept, ca_rotation=wanted.ca_rotation)
     if not keyring.generation and goal in (steps.Goal(), steps.Goal(data_tls=False)):
-        return kept  # Nothing is asked for, so servers of version 0.1.0 can still come back.
+        return kept  # Nothing is asked for.
     new = steps.plan(keyring, goal)
     if new.steps and new.forced != wanted.force:
         new = replace(new, generation=keyring.generation + 1, forced=wanted.force)

@@ -36,7 +36,7 @@ from curve_py.sizes import exact_size, parse_device_sector, parse_size
 from curve_py.types import NAME_CHARACTERS_MAX, VOLUME_BYTES_MAX
 
 KUBERNETES_PREFIX = "csi.storage.k8s.io/"
-# The sizes that nodes of version 0.1.0 read, if they come to whole bytes.
+# A step of this form is kept as it is written, if it comes to whole bytes.
 _PLAIN_SIZE = re.compile(r"\s*[0-9]+(\.[0-9]+)?\s*([kmgtp]?b?|[kmgtp]ib?)\s*", re.IGNORECASE)
 
 
@@ -378,7 +378,7 @@ def _number(key: str, text: str, least: int, most: int) -> int:
 
 
 def _step(text: str) -> str:
-    """A step as it is kept with the volume, in a form that `parse_size` and older nodes read."""
+    """A step as it is kept with the volume, in a form that `parse_size` reads."""
     size_bytes = _size("autoGrowStep", text)
     if not size_bytes:
         raise invalid("autoGrowStep is more than nothing.")
@@ -396,6 +396,6 @@ def _size(key: str, text: str) -> int:
         if text.rstrip().endswith("m") and size > VOLUME_BYTES_MAX:
             size /= 1000 * 2**20  # too much for MiB: Kubernetes prints 1.2Gi as 1288490188800m
         elif text.rstrip().endswith("E"):
-            size *= Fraction(10**18, 2**60)  # as version 0.1.0 read it, and Kubernetes does
+            size *= Fraction(10**18, 2**60)  # as Kubernetes reads it
         return parse_size(math.ceil(size))
     raise invalid(f"{key} is a size below 16 EiB, like 10Gi, 1.2Gi or 4096, not '{text}'.")

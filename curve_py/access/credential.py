@@ -94,7 +94,7 @@ class Credential:
         try:
             with self._lock:
                 given = read_file(self.path)
-                # Another bare secret takes effect with the next start, as it does in 0.1.0.
+                # Another bare secret takes effect with the next start.
                 if isinstance(given, Key) or given.generation or given.managed:
                     self._given = given
                 if (newest := self._newest()) != self._held:

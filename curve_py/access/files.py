@@ -45,7 +45,7 @@ def read_file(path: Path) -> Keyring | Key:
 def write_file(path: Path, held: Keyring | Key, owner: int = -1, *, bare: bool = False) -> None:
     """Replaces the file atomically and durably, with mode 0600. Raises OSError.
 
-    `bare` writes only a keyring's secret, as version 0.1.0 reads it.
+    `bare` writes only a keyring's secret.
     """
     descriptor, fresh = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
     try:

@@ -168,8 +168,6 @@ class Claim:
         return claim.restored_at_ms < since_ms and is_silent
 
     def _store(self, replaced: Collection[str]) -> None:
-        if not self._token:  # a leader of version 0.2.0 grants none
-            return
         self._repository.check_present()
         self._own.written_at_ms = _now_ms()
         self._repository.objects.put(self._key(self._token), self._own.encode())

@@ -1,7 +1,7 @@
 """Exchanges with a cluster what marks in a repository cannot always tell: restores and damage.
 
 A user with read-only credentials can set no mark, and `curve health` reads no repository. Without a
-cluster, or with one of version 0.2.0, only the marks count. Calls block and raise CurveError.
+cluster, only the marks count. Calls block and raise CurveError.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any
 from curve_py.backup.layout import Backup
 from curve_py.backup.named import Call
 from curve_py.backup.repository import Repository, being_restored
-from curve_py.errors import CurveError, ForbiddenError, UnsupportedError
+from curve_py.errors import CurveError, ForbiddenError
 from curve_py.proto import transfer_pb2 as pb
 
 
@@ -105,6 +105,6 @@ class ClusterNotes:
         return self._ask("UpdateBackupNotes", request)
 
     def _ask(self, method: str, request: Any) -> pb.BackupNotes | None:
-        with contextlib.suppress(UnsupportedError, ForbiddenError):
+        with contextlib.suppress(ForbiddenError):
             return self._call(method, request) if self._call else None
         return None

@@ -61,7 +61,7 @@ IDLE = (
     Idle(
         ("gateway allow", "gateway export", "gateway move"),
         ("timeout",),
-        lambda v: v["no_wait"],
+        lambda v: not v["wait"],
         "with --no-wait",
     ),
     Idle(

@@ -456,7 +456,6 @@ _GROUPS = {
         "For programs of this project.",
         {
             "map-feed": "internal.map_feed",
-            "exporter": "internal.exporter",
             "host-services": "internal.host_services",
         },
         local=True,

@@ -28,7 +28,6 @@ from curve_py.sizes import refuse_increment
 # These replace a value, so "+2" must not pass for 2.
 _REPLACING = frozenset({"update", "grow", "qos", "clone", "import", "restore", "schedule"})
 _INCREMENT = re.compile(r"(?:--[\w-]+=)?(\+[0-9.].*)")
-_TIME = re.compile(r"[-+]?([0-9.]|(inf|nan)$)")
 
 NamesArgument = Annotated[list[str], typer.Argument(metavar="NAME...", show_default=False)]
 _Name = TypeVar("_Name", str, int)
@@ -47,14 +46,8 @@ class Verb(typer.core.TyperCommand):
             for found in filter(None, map(_INCREMENT.fullmatch, args)):
                 refuse_increment(found[1])
         plain_values.add_to(self.get_params(ctx))
-        words = args
-        if any(each.name == "timeout" and "--wait" in each.opts for each in self.params):
-            followed = zip(args, [*args[1:], ""], strict=False)
-            args = [word for word, then in followed if word != "--wait" or _TIME.match(then)]
         left: list[str] = super().parse_args(ctx, list(args))
         if not ctx.resilient_parsing:
-            if "--wait" in words and ctx.params.get("no_wait"):
-                ctx.fail("--wait and --no-wait exclude each other. Give one of them.")
             texts, _, given = self.make_parser(ctx).parse_args(list(args))
             for fault in idle_options(self.title, given, args, texts, ctx.params):
                 ctx.fail(fault)

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from prometheus_client.metrics_core import Metric
 
-from curve_py.service.metric_spec import MetricSpec, declare
+from curve_py.service.metric_spec import declare
 from curve_py.service.volume_metrics import volume_metrics
 
 _SERVER = declare("curve_nbd", "gauge", connections="Open NBD connections.") | declare(
@@ -38,13 +38,7 @@ _VHOST_USER = declare(
     resubmitted="Requests that were repeated after a restart of the export.",
     faults="Malformed rings and messages, each of which has stopped the device.",
 )
-_LONGEST_NS = MetricSpec(
-    "curve_client_longest_ns",
-    "gauge",
-    "The older name of `curve_client_longest_seconds`, in nanoseconds.",
-    ("volume",),
-)
-METRICS = (*_SERVER.values(), *_TARGET.values(), *_VHOST_USER.values(), _LONGEST_NS)
+METRICS = (*_SERVER.values(), *_TARGET.values(), *_VHOST_USER.values())
 
 
 def nbd_metrics(
@@ -54,7 +48,6 @@ def nbd_metrics(
     for key, spec in _SERVER.items():
         yield spec.single(server[key])
     yield from volume_metrics(volumes)
-    yield _LONGEST_NS.family(([name], stats["longest_ns"]) for name, stats in volumes.items())
 
 
 def nvme_metrics(

@@ -107,7 +107,7 @@ def fetch_credentials(token: JoinToken, node: NodeClaim | None) -> Credentials |
         try:
             status, body = _post(address, request.body)
             if status == 200:
-                return _complete(request.open_answer(body), node)
+                return request.open_answer(body)
             if status == 401 and (reason := body[:200].decode(errors="replace")).isprintable():
                 refusal = UnauthenticatedError(reason, NEW_TOKEN)
         except (UnauthenticatedError, UnavailableError, UnsupportedError) as error:
@@ -119,20 +119,6 @@ def fetch_credentials(token: JoinToken, node: NodeClaim | None) -> Credentials |
         "Check that one of this version runs there, and that no firewall blocks the port. "
         "`curve node doctor` on that host prints the commands for its firewall.",
     )
-
-
-def services_unsupported() -> UnsupportedError:
-    return UnsupportedError(
-        "Metaservers before version 0.4.0 give no keys for services by a token.",
-        "Finish the upgrade first: curve upgrade",
-    )
-
-
-def _complete(answer: Credentials | NodeGrant, node: NodeClaim | None) -> Credentials | NodeGrant:
-    granted = answer.services if isinstance(answer, NodeGrant) else ()
-    if node and set(granted) != set(node.service_keys):
-        raise services_unsupported()
-    return answer
 
 
 def _post(address: str, body: bytes) -> tuple[int, bytes]:

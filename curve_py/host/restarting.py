@@ -115,13 +115,10 @@ class HostServices:
         ]
         if devices is not None and not names:
             return ""
-        if not choose("fuse").replaceable:
-            cause = "Linux before 6.9"
-        elif not self._agent_file("holder.sock").exists():
-            cause = "An agent of version 0.1.0"
-        else:
+        if choose("fuse").replaceable:
             return ""
-        return f"{cause} cannot keep FUSE devices. Detach {', '.join(names) or 'them'}, or reboot."
+        listed = ", ".join(names) or "them"
+        return f"Linux before 6.9 cannot keep FUSE devices. Detach {listed}, or reboot."
 
     def _update_units(self) -> None:
         if self._layout.record_file.exists():  # otherwise the units are the operator's own

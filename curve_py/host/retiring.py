@@ -19,7 +19,6 @@ from curve_py.errors import (
     CurveError,
     NotFoundError,
     UnavailableError,
-    UnsupportedError,
 )
 from curve_py.host import shutting_out
 from curve_py.host.retiring_services import check_replaceable, retire_services, services_of
@@ -251,12 +250,7 @@ def _servers_of(
 
 def _last_address(cluster: Cluster, name: str) -> str:
     """Where the leader has last heard the host's agent. Empty if another host was there too."""
-    try:
-        heard: Mapping[str, str] = cluster.client.call(
-            "ListHosts", ListHostsRequest()
-        ).last_addresses
-    except UnsupportedError:  # the leader is of an earlier release
-        return ""
+    heard: Mapping[str, str] = cluster.client.call("ListHosts", ListHostsRequest()).last_addresses
     address = heard.get(name, "")
     return address if list(heard.values()).count(address) == 1 else ""
 

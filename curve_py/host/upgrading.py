@@ -1,12 +1,11 @@
 """`curve upgrade`: restarts the outdated services of all hosts, one at a time.
 
-The command reaches its own host directly, and the others through their node agents. A host of an
-earlier release takes no orders, so the command waits until that host has run it too.
+The command reaches its own host directly, and the others through their node agents. A host without
+an agent takes no orders, so the command waits until that host has run it too.
 
 Invariants: a server is restarted only in a turn that the leader has granted. The turn is named
 after the service, so any command can finish the step of an interrupted one. Every command passes a
-step only when that service is current and ready. Their fixed order keeps several commands apart
-under a leader that is too old to grant turns. Blocks.
+step only when that service is current and ready. Blocks.
 """
 
 from __future__ import annotations
@@ -27,7 +26,6 @@ from curve_py.errors import (
     CurveTimeoutError,
     ForbiddenError,
     UnavailableError,
-    UnsupportedError,
 )
 from curve_py.host.restarting import HostServices
 from curve_py.host.services import kind_of
@@ -263,9 +261,7 @@ class Upgrade:
 
     def _hosts(self) -> dict[str, str]:
         """The addresses of the hosts that take orders, by name."""
-        found: dict[str, str] = {}
-        with contextlib.suppress(UnsupportedError):  # the leader is of an earlier release
-            found = dict(self.cluster.client.call("ListHosts", pb.ListHostsRequest()).addresses)
+        found = dict(self.cluster.client.call("ListHosts", pb.ListHostsRequest()).addresses)
         return found | {self.name: self.address}
 
     def _order(self, host: str, restart: str = "") -> pb.HostReport:

@@ -321,8 +321,7 @@ def _parent_of(pid: int) -> int:
 
 
 def _is_exporter(words: Sequence[str]) -> bool:
-    """Release 0.1.0 starts its exporters as `curve internal exporter`."""
-    return "exporter" in words or EXPORTER_PROGRAM in map(os.path.basename, words)
+    return EXPORTER_PROGRAM in map(os.path.basename, words)
 
 
 def _started_for(directory: ClusterDirectory) -> Iterator[tuple[int, str]]:

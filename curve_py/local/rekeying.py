@@ -43,7 +43,7 @@ def install_keyring(directory: ClusterDirectory) -> None:
     keyring = Credential.load_for_server(directory.staged_secret_file).keyring()
     for update in directory.secret_updates():
         update.unlink()
-    # A bare secret stays one, because version 0.1.0 reads nothing else.
+    # A bare secret stays one until the keyring changes.
     write_file(directory.secret_file, keyring, bare=not keyring.generation)
     if keyring.retired and not keyring.generation:
         Credential.load_for_server(directory.secret_file).update(keyring)

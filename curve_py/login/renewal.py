@@ -13,7 +13,7 @@ from curve_py.access.credential import TRUST_SECONDS
 from curve_py.access.key import Role
 from curve_py.client.access.enrolment import refresh
 from curve_py.client.core.calls import run_async
-from curve_py.errors import CurveError, UnavailableError, UnsupportedError
+from curve_py.errors import CurveError, UnavailableError
 from curve_py.login.pod import Login
 from curve_py.service.meta_client import AsyncMetaClient
 
@@ -33,8 +33,8 @@ async def _refresh_often(client: AsyncMetaClient, role: Role, subject: str) -> N
         await asyncio.sleep(TRUST_SECONDS)
         try:
             await run_async(client, refresh(client.credential, role, subject))
-        except (UnavailableError, UnsupportedError):
-            continue  # the metaservers are away, or of version 0.1.0
+        except UnavailableError:
+            continue
         except CurveError as error:
             if error.message != complaint:
                 complaint = error.message

@@ -120,7 +120,7 @@ def follow_request(
 def _note_move(
     request: CreateMirrorRequest, store: MirrorStore, known: Mirror | None, *, may_be_empty: bool
 ) -> None:
-    """A mistyped address must not part the two sides. A leader of version 0.3.0 gives no id."""
+    """A mistyped address must not part the two sides."""
     place = request.target.url.partition("?")[0]
     if not (known and known.mirror_id) or known.target.url.partition("?")[0] == place:
         return

@@ -1800,18 +1800,6 @@ class RegisterNodeRequest(_message.Message):
     volumes_max: int
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., node_id: _Optional[str] = ..., zone: _Optional[str] = ..., volumes_max: _Optional[int] = ...) -> None: ...
 
-class ListNodesRequest(_message.Message):
-    __slots__ = ("header",)
-    HEADER_FIELD_NUMBER: _ClassVar[int]
-    header: _common_pb2.RequestHeader
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
-
-class ListNodesResponse(_message.Message):
-    __slots__ = ("nodes",)
-    NODES_FIELD_NUMBER: _ClassVar[int]
-    nodes: _containers.RepeatedCompositeFieldContainer[Node]
-    def __init__(self, nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ...) -> None: ...
-
 class PublishVolumeRequest(_message.Message):
     __slots__ = ("header", "volume_id", "node_id", "mode", "single_node", "nvme_host", "raw")
     HEADER_FIELD_NUMBER: _ClassVar[int]

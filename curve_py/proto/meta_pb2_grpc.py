@@ -324,11 +324,6 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.RegisterNodeRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.Node.FromString,
                 _registered_method=True)
-        self.ListNodes = channel.unary_unary(
-                '/curve.v1.MetaService/ListNodes',
-                request_serializer=curve__py_dot_proto_dot_meta__pb2.ListNodesRequest.SerializeToString,
-                response_deserializer=curve__py_dot_proto_dot_meta__pb2.ListNodesResponse.FromString,
-                _registered_method=True)
         self.PublishVolume = channel.unary_unary(
                 '/curve.v1.MetaService/PublishVolume',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.PublishVolumeRequest.SerializeToString,
@@ -714,8 +709,7 @@ class MetaServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ListNames(self, request, context):
-        """Since version 0.4.0.
-        """
+        """Missing associated documentation comment in .proto file."""
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
@@ -801,7 +795,7 @@ class MetaServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def RequestStop(self, request, context):
-        """May these servers stop now? Since version 0.4.0. CONFLICT: the cluster needs them, or another holder has the turn.
+        """May these servers stop now? CONFLICT: the cluster needs them, or another holder has the turn.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1059,12 +1053,6 @@ class MetaServiceServicer:
     def RegisterNode(self, request, context):
         """A machine that volumes can be published to; its driver says so at each start.
         """
-        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
-        context.set_details('Method not implemented!')
-        raise NotImplementedError('Method not implemented!')
-
-    def ListNodes(self, request, context):
-        """Missing associated documentation comment in .proto file."""
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
@@ -1830,11 +1818,6 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.RegisterNode,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.RegisterNodeRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.Node.SerializeToString,
-            ),
-            'ListNodes': grpc.unary_unary_rpc_method_handler(
-                    servicer.ListNodes,
-                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.ListNodesRequest.FromString,
-                    response_serializer=curve__py_dot_proto_dot_meta__pb2.ListNodesResponse.SerializeToString,
             ),
             'PublishVolume': grpc.unary_unary_rpc_method_handler(
                     servicer.PublishVolume,
@@ -3682,33 +3665,6 @@ class MetaService:
             '/curve.v1.MetaService/RegisterNode',
             curve__py_dot_proto_dot_meta__pb2.RegisterNodeRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.Node.FromString,
-            options,
-            channel_credentials,
-            insecure,
-            call_credentials,
-            compression,
-            wait_for_ready,
-            timeout,
-            metadata,
-            _registered_method=True)
-
-    @staticmethod
-    def ListNodes(request,
-            target,
-            options=(),
-            channel_credentials=None,
-            call_credentials=None,
-            insecure=False,
-            compression=None,
-            wait_for_ready=None,
-            timeout=None,
-            metadata=None):
-        return grpc.experimental.unary_unary(
-            request,
-            target,
-            '/curve.v1.MetaService/ListNodes',
-            curve__py_dot_proto_dot_meta__pb2.ListNodesRequest.SerializeToString,
-            curve__py_dot_proto_dot_meta__pb2.ListNodesResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -9,7 +9,6 @@ from curve_py.errors import InvalidError
 from curve_py.features import feature_names
 from curve_py.proto import meta_pb2 as pb
 from curve_py.types import uuid_bytes, uuid_text
-from curve_py.version import UNREPORTED_VERSION
 
 
 def store_id_bytes(text: str) -> bytes:
@@ -56,7 +55,7 @@ class ChunkserverInfo:
     life: str  # in_service, draining, removed
     assigned_count: int  # its replicas, including those that are moving to it
     failure: str  # why its store has failed, or ""
-    version: str = ""  # "": it was not heard, or the metaservers' leader is too old
+    version: str = ""  # "": it was not heard
     io_path: str = ""  # file, block or nvme-passthrough; "": unknown
     features_supported: tuple[str, ...] = ()  # by its program; empty also if `version` is unknown
     features_enabled: tuple[str, ...] = ()  # in its store
@@ -89,8 +88,6 @@ class ChunkserverInfo:
 def chunkserver_info(message: pb.Chunkserver) -> ChunkserverInfo:
     usage = message.usage
     is_up = message.state == pb.CHUNKSERVER_STATE_UP
-    # A leader of version 0.1.0 passes on neither versions nor features.
-    is_heard = message.HasField("features") and message.incarnation
     return ChunkserverInfo(
         store_id=uuid_text(message.store_id),
         state=CHUNKSERVER_STATES.get(message.state, "unknown"),
@@ -112,7 +109,7 @@ def chunkserver_info(message: pb.Chunkserver) -> ChunkserverInfo:
         life=_CHUNKSERVER_LIVES.get(message.life, "in_service"),
         assigned_count=message.assigned_count,
         failure=message.failure,
-        version=message.version or (UNREPORTED_VERSION if is_heard else ""),
+        version=message.version,
         io_path=message.io_path,
         features_supported=feature_names(message.features.supported),
         features_enabled=feature_names(message.features.enabled),

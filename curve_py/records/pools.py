@@ -15,7 +15,7 @@ class PoolInfo:
     volume_count: int
     store_ids: tuple[str, ...]
     created_at_ms: int
-    failure_domain: str = ""  # zone, server, chunkserver; "": the metaserver is too old to tell
+    failure_domain: str = ""  # zone, server, chunkserver
     copysets_sharing_server: int = 0  # copysets with two replicas on one server
     copysets_sharing_zone: int = 0  # with two in one zone, in a pool that was promised zones
     shared_servers: tuple[str, ...] = ()
@@ -23,7 +23,7 @@ class PoolInfo:
     placement_warning: str = ""  # what is shared, and the remedy; "": nothing is
     auto_grow: bool = False  # it gains copysets by itself when disks are added
     copysets_forming: int = 0  # of `copyset_count`: added by growth, and not usable yet
-    advised_copyset_count: int = 0  # for the disks in service; 0: the metaserver is too old to tell
+    advised_copyset_count: int = 0  # for the disks in service
     disk_class: str = ""  # "": it uses all disks
     quota_bytes: int = 0  # the limit of `provisioned_bytes`; 0: none
     overcommit_percent: int = 0  # likewise, as a share of `capacity_bytes`

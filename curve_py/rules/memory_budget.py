@@ -49,7 +49,7 @@ class MemoryBudget:
 
 def tightest_budgets(stores: Mapping[bytes, tuple[int, StoreMemory]]) -> dict[bytes, MemoryBudget]:
     """Takes the capacity and the memory of each running store, by id, and returns the budget under
-    which each is worst off. A store that reports no limit, as before version 0.3.0, is left out.
+    which each is worst off. A store that reports no limit is left out.
     """
     members: defaultdict[int, dict[bytes, MemoryLimit]] = defaultdict(dict)
     for store_id, (_, memory) in stores.items():

@@ -1,9 +1,8 @@
 """May these servers stop? The one rule for maintenances, upgrades, rollouts, drains and growth.
 
 The rule judges each Raft group that would lose a member: the copysets, and the metaservers. A
-member counts only on evidence that it could acknowledge a write now. The leader runs the rule, and
-clients run it for a leader before version 0.4.0 (docs/formats/control-plane.md, "Stopping a
-server"). Pure, any thread.
+member counts only on evidence that it could acknowledge a write now. The leader runs the rule
+(docs/formats/control-plane.md, "Stopping a server"). Pure, any thread.
 """
 
 from __future__ import annotations

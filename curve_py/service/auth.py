@@ -26,7 +26,6 @@ from curve_py.errors import CurveError, UnauthenticatedError, UnavailableError
 from curve_py.service.callers import Caller
 from curve_py.types import CLOCK_WINDOW_MS
 
-_UNNAMED_VERSION = "1"  # of Curve 0.1.0, which names no server and has no keys
 AUTH_VERSION = "2"
 SERVER_ID = re.compile(r"[0-9a-f]{32}")
 _KEY_NAME_CHARACTERS_MAX = 512
@@ -71,12 +70,11 @@ class WrongServerError(UnavailableError):
 
 
 def _message(
-    method: str, body: bytes, time_ms: int, nonce: bytes, server_id: str | None, key: str
+    method: str, body: bytes, time_ms: int, nonce: bytes, server_id: str, key: str
 ) -> bytes:
-    version = _UNNAMED_VERSION if server_id is None else AUTH_VERSION
-    texts = (method,) if server_id is None else (server_id, key, method)
+    texts = (server_id, key, method)
     parts = (
-        f"curve grpc request {version}\0".encode(),
+        f"curve grpc request {AUTH_VERSION}\0".encode(),
         *(len(text).to_bytes(4, "little") + text for text in map(str.encode, texts)),
         time_ms.to_bytes(8, "little"),
         nonce,
@@ -108,16 +106,16 @@ def _is_by_secret(secret: bytes, message: bytes, mac: bytes) -> bool:
 
 
 def sign(
-    secret: bytes | Key, method: str, body: bytes, server_id: str | None = None
+    secret: bytes | Key, method: str, body: bytes, server_id: str
 ) -> tuple[tuple[str, str], ...]:
-    """Metadata that proves the secret or key for this one call to "/package.Service/Method".
-
-    Without `server_id` it is a signature of version 1, which is valid only with the secret.
-    """
+    """Metadata that proves the secret or key for this one call to "/package.Service/Method"."""
     time_ms, nonce = clock.now_ms(), secrets.token_bytes(16)
-    fields = {KEY_VERSION: _UNNAMED_VERSION, KEY_TIME: str(time_ms), KEY_NONCE: nonce.hex()}
-    if server_id is not None:
-        fields |= {KEY_VERSION: AUTH_VERSION, KEY_SERVER: server_id}
+    fields = {
+        KEY_VERSION: AUTH_VERSION,
+        KEY_TIME: str(time_ms),
+        KEY_NONCE: nonce.hex(),
+        KEY_SERVER: server_id,
+    }
     if isinstance(secret, Key):
         fields[KEY_NAME] = quote(secret.name)
         message = _message(method, body, time_ms, nonce, server_id, secret.name)
@@ -164,10 +162,8 @@ class Verifier:
         self._nonces: set[bytes] = set()
         self._ahead: set[bytes] = set()  # of a time to come, when the clock was set back
         self._by_time: list[tuple[int, bytes]] = []  # a heap
-        # What was signed before these is not accepted: an earlier run has forgotten its nonces, and
-        # so has a memory that was full.
-        self._started_ms = self._latest_ms = clock.now_ms()
-        self._full_ms = 0
+        self._latest_ms = clock.now_ms()
+        self._full_ms = 0  # what was signed before this is refused, because its nonce is forgotten
 
     def accepted(self, key: str) -> Sequence[bytes]:
         """The public keys of that name, or without a name the secrets. Raises CurveError."""
@@ -188,21 +184,21 @@ class Verifier:
         values = dict(metadata)
         time_ms, nonce, mac = self._fields(values)
         key = key_name(values)
-        server_id = self._named_server(values, key)
+        self._check_server(values)
         # Before anything is remembered: strangers must not be able to fill the memory.
-        verified_by = self._match(key, _message(method, body, time_ms, nonce, server_id, key), mac)
+        message = _message(method, body, time_ms, nonce, self.server_id, key)
+        verified_by = self._match(key, message, mac)
         now_ms = clock.now_ms()
         if self._gatekeeper is not None:
             self._gatekeeper.timed(key, body, time_ms - now_ms)
         if abs(now_ms - time_ms) > WINDOW_MS:
             raise _clock_error(time_ms - now_ms)
         # The clock may have been ahead, and set right since.
-        self._started_ms = min(self._started_ms, now_ms)
         if now_ms < self._latest_ms - _SET_BACK_MS:
             self._set_back(now_ms)
         self._latest_ms = now_ms
         # An earlier run had another id, so it cannot have served a request that names this one.
-        if time_ms < max(0 if server_id else self._started_ms, self._full_ms):
+        if time_ms < self._full_ms:
             raise UnavailableError(
                 "The request was signed before this server began to keep count.", "Sign it again."
             )
@@ -211,20 +207,13 @@ class Verifier:
         self._remember(now_ms, time_ms, nonce)
         return verified_by
 
-    def _named_server(self, values: Mapping[str, str | bytes], key: str) -> str | None:
-        if values[KEY_VERSION] == _UNNAMED_VERSION:
-            if key or self._credential.keyring().is_strict:
-                raise UnauthenticatedError(
-                    "The request does not name its server.", "Use a version of Curve after 0.1.0."
-                )
-            return None
+    def _check_server(self, values: Mapping[str, str | bytes]) -> None:
         if KEY_SERVER not in values:
             raise UnauthenticatedError("The request's signature is malformed.")
         if values[KEY_SERVER] != self.server_id:
             error = WrongServerError("The request is signed for another server.", "Sign it again.")
             error.server_id = self.server_id
             raise error
-        return self.server_id
 
     def _match(self, key: str, message: bytes, mac: bytes) -> bytes:
         is_by = _is_by_key if key else _is_by_secret
@@ -246,9 +235,10 @@ class Verifier:
             raise UnauthenticatedError(
                 "The request is not signed.", "Give the cluster's secret to the program."
             )
-        if values.get(KEY_VERSION) not in (_UNNAMED_VERSION, AUTH_VERSION):
+        if values.get(KEY_VERSION) != AUTH_VERSION:
             raise UnauthenticatedError(
-                f"The request is signed by another version than 1 or {AUTH_VERSION}."
+                f"The request is signed by another version than {AUTH_VERSION}.",
+                "Upgrade the program that sent it (docs/guides/upgrading.md).",
             )
         try:
             time_ms = int(str(values[KEY_TIME]))

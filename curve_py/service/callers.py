@@ -52,5 +52,4 @@ def actor_metadata() -> tuple[str, bytes]:
 
 
 def actor_of(sent: bytes) -> str:
-    """Clients of 0.1.0 send no actor."""
     return sent[:ACTOR_BYTES_MAX].decode(errors="replace") or "unnamed"

@@ -2,7 +2,7 @@
 
 Each side pings the other when it has heard nothing for a while, and closes a connection whose ping
 is not answered. A server disconnects a client that pings too often (GOAWAY too_many_pings), so the
-client's interval must stay above the servers' minimum, which version 0.1.0 has too.
+client's interval must stay above the servers' minimum.
 """
 
 from __future__ import annotations

@@ -37,7 +37,7 @@ from curve_py.service.rpc_metrics import RpcMetrics
 
 _log = logging.getLogger(__name__)
 ECHO_BODY = b"\0echo"  # no request begins with a zero
-_USE_A_KEY = "Use a key from `curve key create`, and a version of Curve after 0.1.0."
+_USE_A_KEY = "Use a key from `curve key create`."
 
 
 class Admission:

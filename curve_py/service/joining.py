@@ -87,7 +87,7 @@ def check_validity(seconds: int) -> None:
 class JoinToken:
     http_addresses: Sequence[str]
     # With dots between them: the time at which it expires, random digits, its maker, and perhaps
-    # services and "node". That word is last, because by it older metaservers withhold the secret.
+    # services and "node", which is last.
     token_id: str
     key: bytes = field(repr=False)
 

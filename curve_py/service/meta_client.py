@@ -332,8 +332,8 @@ class MetaClient:
             view = self.ask(address, "GetMemberView", GetMemberViewRequest(), _REFRESH_TRY_SECONDS)
             if self._route.known.learn(view.roster_version, view.grpc_addresses):
                 self._route.known.save()
-        except (CurveError, ValueError) as error:  # ValueError: the channel was closed meanwhile
-            return isinstance(error, UnsupportedError)
+        except (CurveError, ValueError):  # ValueError: the channel was closed meanwhile
+            return False
         return bool(view.roster_version >= self._route.known.version)
 
     def _stub(self, address: str) -> Any:
@@ -464,8 +464,8 @@ class AsyncMetaClient:
             view = await self.ask(address, "GetMemberView", request, _REFRESH_TRY_SECONDS)
             if self._route.known.learn(view.roster_version, view.grpc_addresses):
                 await asyncio.to_thread(self._route.known.save)
-        except CurveError as error:
-            return isinstance(error, UnsupportedError)
+        except CurveError:
+            return False
         return bool(view.roster_version >= self._route.known.version)
 
     def _stub(self, address: str) -> Any:

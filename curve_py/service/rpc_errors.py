@@ -53,7 +53,7 @@ _CODES: dict[ErrorKind, tuple[pb.ErrorCode, grpc.StatusCode]] = {
     ErrorKind.NO_SPACE: (pb.ERROR_CODE_NO_SPACE, grpc.StatusCode.RESOURCE_EXHAUSTED),
 }
 _KIND_OF_CODE = {code: kind for kind, (code, _) in _CODES.items()}
-# These travel as INTERNAL, which a caller of version 0.1.0 knows, and the status tells them apart.
+# These travel as INTERNAL, and the status tells them apart.
 _HOST_KINDS = {
     grpc.StatusCode.RESOURCE_EXHAUSTED: ErrorKind.HOST_EXHAUSTED,
     grpc.StatusCode.PERMISSION_DENIED: ErrorKind.HOST_DENIED,

@@ -10,27 +10,21 @@ from typing import Any
 
 import grpc
 
-from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.access.key import Key
 from curve_py.access.keyring import Keyring
 from curve_py.service.auth import KEY_SERVER, SERVER_ID, sign
 from curve_py.service.rpc_errors import is_certificate_failure
 
-_OLD_SERVER_SAYS = "The request is signed by another version than 1."
-_OLD_SERVER_SECONDS = 600.0  # after which it may have been upgraded
-
 
 class Signer:
     def __init__(self, credential: Credential) -> None:
         self._credential = credential
         self._server_id = ""
-        self._old_until = 0.0
 
     def sign(self, held: Keyring | Key, method: str, body: bytes) -> tuple[tuple[str, str], ...]:
-        is_old = _may_meet_old_servers(held) and clock.monotonic() < self._old_until
         signing = held.secret if isinstance(held, Keyring) else held
-        return sign(signing, method, body, None if is_old else self._server_id)
+        return sign(signing, method, body, self._server_id)
 
     def learns_from(self, error: grpc.RpcError, held: Keyring | Key) -> bool:
         """Whether a call that was signed with `held` may succeed if it is signed again."""
@@ -39,14 +33,7 @@ class Signer:
             if name == KEY_SERVER and SERVER_ID.fullmatch(value):
                 self._server_id = value
                 return True
-        if error.details() == _OLD_SERVER_SAYS and _may_meet_old_servers(held):
-            self._old_until = clock.monotonic() + _OLD_SERVER_SECONDS
-            return True
         if error.code() is grpc.StatusCode.UNAUTHENTICATED or is_certificate_failure(error):
             self._credential.reload()  # the cluster may have changed since the file was read
             return self._credential.held() is not held
         return False
-
-
-def _may_meet_old_servers(held: Keyring | Key) -> bool:
-    return isinstance(held, Keyring) and not held.access

@@ -25,11 +25,6 @@ class Pin:
         known = {name: value for name, value in asdict(self).items() if value != ""}
         return json.dumps(known, separators=(",", ":"))
 
-    @staticmethod
-    def names_format(text: str) -> bool:
-        """Takes the version of any source."""
-        return '"format":"' in text
-
     @classmethod
     def parse(cls, text: str) -> Pin:
         try:

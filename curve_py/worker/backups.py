@@ -26,7 +26,6 @@ from curve_py.errors import (
     ErrorKind,
     NotFoundError,
     UnavailableError,
-    UnsupportedError,
 )
 from curve_py.jobs.job import Job
 from curve_py.jobs.stalls import Turns, Watch
@@ -69,9 +68,7 @@ class _ClaimingJob(Job):
 
     def _renew(self, request: transfer_pb2.RenewBackupClaimRequest) -> transfer_pb2.BackupClaim:
         request.transfer_id = self._transfer.id
-        granted = transfer_pb2.BackupClaim()
-        with contextlib.suppress(UnsupportedError):
-            granted = self._cluster.client.call("RenewBackupClaim", request)
+        granted: transfer_pb2.BackupClaim = self._cluster.client.call("RenewBackupClaim", request)
         return granted
 
 

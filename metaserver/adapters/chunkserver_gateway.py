@@ -198,12 +198,7 @@ class GrpcChunkserverGateway:
         request = pb.DeleteVolumeData(
             store_id=store_id, volume_id=first, more_volume_ids=rest, copyset_ids=copyset_ids
         )
-        answer = await self._call(address, "DeleteVolume", request, _FORM_SECONDS)
-        outcome = _outcome(answer)
-        for volume_id in rest[answer.more_volume_count :]:  # an older chunkserver has ignored them
-            later = await self.delete_volume(address, store_id, volume_id, list(outcome.applied))
-            outcome = CopysetOutcome(later.applied, outcome.not_leader + later.not_leader)
-        return outcome
+        return _outcome(await self._call(address, "DeleteVolume", request, _FORM_SECONDS))
 
     async def _delete_ids(
         self,

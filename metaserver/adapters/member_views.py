@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 
 from curve_py.access.credential import Credential
-from curve_py.errors import CurveError, UnsupportedError
+from curve_py.errors import CurveError
 from curve_py.proto import membership_pb2 as pb
 from curve_py.service.connection_options import OWN_CONNECTION
 from curve_py.service.meta_client import AsyncMetaClient
@@ -20,8 +20,6 @@ async def ask_members(credential: Credential, members: Sequence[Member]) -> dict
     async def ask(member: Member) -> None:
         try:
             view = await client.ask(member.grpc_address, "GetMemberView", pb.GetMemberViewRequest())
-        except UnsupportedError:
-            views[member.node_id] = MemberView()
         except CurveError:
             pass
         else:  # by the id in the answer, because a replacement may have taken the address

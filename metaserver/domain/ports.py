@@ -413,7 +413,7 @@ class ChunkserverGateway(Protocol):
     async def volumes_bytes(
         self, address: str, store_id: bytes, volume_ids: list[int]
     ) -> list[int]:
-        """The same for each of these; empty from a chunkserver older than 0.3.0."""
+        """The same for each of these."""
         ...
 
     async def scrub(

@@ -70,7 +70,7 @@ class Heartbeat:
     replicas: dict[int, pb.ReplicaReport]
     pid: int
     hostname: str
-    version: str = ""  # of the program; version 0.1.0 sends neither this nor the findings
+    version: str = ""  # of the program
     scrub_findings: ScrubFindings | None = None
 
     @property

@@ -14,7 +14,7 @@ from harness.nodes.agent import shell
 from harness.wait import eventually
 
 from curve_py.client import AttachMode
-from curve_py.errors import ConflictError, InvalidError, UnsupportedError
+from curve_py.errors import ConflictError, InvalidError
 from curve_py.proto import agent_pb2 as pb
 
 MIB = 1 << 20
@@ -121,13 +121,6 @@ def test_the_next_agent_resets_what_a_crash_has_left(node, volume, tmp_path):
     eventually(lambda: not node.agent.list().devices, "the agent still lists the device")
     with next_user(device, tmp_path):
         assert is_reset(device)
-
-
-def test_an_older_agent_is_not_left_to_ignore_the_option(node, volume, monkeypatch):
-    old = pb.ListDevicesResponse(version="0.3.0")
-    monkeypatch.setattr(node.agent, "list", lambda: old)
-    with pytest.raises(UnsupportedError, match="--read-ahead"):
-        attach(node, volume, read_ahead_bytes=0)
 
 
 @pytest.mark.long

@@ -42,7 +42,7 @@ RPCS = {
     "AaPpVv": """GetClusterStatus GetSecurity GetActivity GetVolumeUsage ListMetaservers ListTasks
         ListRepositories GetRepository UseRepository
         ListPolicies ListProtection EndToken
-        ListTransfers ListTrash ListNodes ListShares ListExports ScrubStores GetMirror
+        ListTransfers ListTrash ListShares ListExports ScrubStores GetMirror
         ListMirrors GetHealth""",
     "APV": "ListEvents ListKeys",
     "AaPpVvW": "GetSnapshot ListSnapshots GetBackupNotes",

@@ -15,7 +15,7 @@ from csi_driver.operator.places import Place
 from csi_driver.operator.release import Release, ServerPod
 from curve_py.client.chunkservers import stops
 from curve_py.client.core.calls import run
-from curve_py.errors import ConflictError, CurveTimeoutError, UnsupportedError
+from curve_py.errors import ConflictError, CurveTimeoutError
 from curve_py.host import upgrading
 from curve_py.proto import host_pb2
 from curve_py.proto import meta_pb2 as pb
@@ -213,14 +213,7 @@ def test_a_turn_outlasts_its_leader_and_bars_all_others(site):
     site.end("first")
 
 
-@pytest.mark.parametrize("is_older", [False, True])
-def test_a_server_that_died_a_moment_ago_does_not_count(site, monkeypatch, is_older):
-    def call(method, *arguments, real=site.client.client.call):
-        if is_older and method == "RequestStop":
-            raise UnsupportedError("The leader does not know this call.")
-        return real(method, *arguments)
-
-    monkeypatch.setattr(site.client.client, "call", call)
+def test_a_server_that_died_a_moment_ago_does_not_count(site):
     site.start()
     site.take("", ONE)
     site.crash(TWO)

@@ -22,7 +22,7 @@ from harness.wait import eventually
 
 from curve_py.client import AttachMode
 from curve_py.client.core.attachment import attach_request
-from curve_py.errors import ConflictError, InvalidError, UnsupportedError
+from curve_py.errors import ConflictError, InvalidError
 
 MIB = 1 << 20
 EXACT = 16 * MIB + 512
@@ -170,17 +170,6 @@ def test_nvme_exports_and_gateways_show_small_sectors(cluster, connected, name):
     finally:
         gateway.stop()
     eventually(lambda: cluster.run("gateway", "remove", gateway.name).returncode == 0)
-
-
-def test_an_older_agent_is_refused_and_an_older_library_is_not(connected, name):
-    connected.volumes().create(name, MIB, sector_size=512)
-    request = attach_request(name, AttachMode.EXCLUSIVE, "old", steal=True)
-    request.knows_sector_size = False
-    connected.client.call("AttachVolume", request)
-    request.ClearField("header")
-    request.node_id = "old-node"
-    with pytest.raises(UnsupportedError, match="too old"):
-        connected.client.call("AttachVolume", request)
 
 
 def content_of(connected, name):

@@ -28,11 +28,6 @@ from metaserver.features.status import cluster_metrics, health_metrics
 
 PROMTOOL = Path(os.environ.get("CURVE_BUILD", "build")) / "bin" / "promtool"
 ALERTS = Path(__file__).parents[2] / "deploy/helm/curve/files/alerts.yaml"
-# The released names that promtool objects to, each with its successor and the ratio of the two.
-RELEASED = {
-    "curve_chunkserver_pages_total": ("curve_chunkserver_pages_max", 1),
-    "curve_client_longest_ns": ("curve_client_longest_seconds", 1e9),
-}
 
 
 def scrape(address):
@@ -83,21 +78,12 @@ def pages(cluster):
             cluster.run("volume", "delete", name)
 
 
-def test_promtool_objects_only_to_released_names_that_have_a_successor(pages):
+def test_promtool_has_no_objection(pages):
     assert PROMTOOL.exists(), f"{PROMTOOL} is missing; tools/test --only csi installs it"
-    objections = set()
     for service, page in pages.items():
         command = [PROMTOOL, "check", "metrics"]
         done = subprocess.run(command, input=page, capture_output=True, text=True)
-        names = {line.split()[0] for line in done.stderr.splitlines()}
-        assert names <= RELEASED.keys(), f"{service}: {done.stderr}"
-        assert (done.returncode == 0) == (not names), f"{service}: {done.stdout}"
-        for name in names:
-            successor, ratio = RELEASED[name]
-            converted = [value * ratio for value in values(page, successor)]
-            assert converted == pytest.approx(values(page, name))
-        objections |= names
-    assert objections == RELEASED.keys()
+        assert done.returncode == 0, f"{service}: {done.stdout}{done.stderr}"
 
 
 def test_every_series_that_an_alert_selects_is_exported(pages):

@@ -128,9 +128,9 @@ def test_grpc_ports(whole: RunningCluster) -> None:
         stub = MetaServiceStub(channel)
         for metadata in (
             (),
-            (("curve-auth-mac", "zz"), ("curve-auth-version", "1")),
+            (("curve-auth-mac", "zz"), ("curve-auth-version", "2")),
             (
-                ("curve-auth-version", "1"),
+                ("curve-auth-version", "2"),
                 ("curve-auth-time", "-99999999999999999999"),
                 ("curve-auth-nonce", "00" * 16),
                 ("curve-auth-mac", "00" * 32),

@@ -1,4 +1,4 @@
-"""`helm upgrade` from the chart and image of each release, with its values, under I/O."""
+"""`helm upgrade` from the chart and image of the previous release, under I/O."""
 
 import json
 import secrets
@@ -22,10 +22,9 @@ from harness.kubernetes.workload import (
     wait_until_replaced,
     wait_until_whole,
 )
-from harness.releases import RELEASES
+from harness.releases import PREVIOUS
 
 EVERYTHING = "metaserver,chunkserver,agent,csi-node"
-PROFILE = "curve/seccomp-io-uring.json"
 
 
 @pytest.fixture
@@ -37,26 +36,24 @@ def empty_bed(session_bed):
 
 
 def install_as_released(bed, values_file):
-    """The steps of that release's manual. The metaservers' claims get the default class."""
-    chart = bed.load_released("0.1.0")
+    """An open cluster with three zones. The metaservers' claims get the default class."""
+    chart = bed.load_released(PREVIOUS)
     bed.kubectl("create", "namespace", NAMESPACE)
     secret = f"--from-literal=secret={secrets.token_hex(32)}"
     bed.kubectl("create", "secret", "generic", "curve-secret", secret, "-n", NAMESPACE)
-    for node in bed.nodes:
-        target = f"/var/lib/kubelet/seccomp/{PROFILE}"
-        profile = (chart / "files/seccomp-io-uring.json").read_text()
-        bed.on_node(node, f"install -D /dev/stdin {target}", stdin=profile)
     bed.apply([*local_volumes(bed, "meta", True), *local_volumes(bed, "chunk", False)])
     values = {
         "image": {"repository": bed.image_repository},
         "zones": [{"name": n, "nodeSelector": {"kubernetes.io/hostname": n}} for n in bed.nodes],
-        "metaserver": {"walBytes": "64MiB", "bootstrap": True},
+        "metaserver": {"walBytes": "64MiB"},
         "chunkserver": {"replicas": 1, "storageClassName": "chunk"},
-        "seccomp": {"localhostProfile": PROFILE},
+        "hostDirectory": "",
+        "security": {"strict": False},
     }
     values["chunkserver"] |= {"storage": "3Gi", "dataBytes": "1536MiB"}
     values_file.write_text(json.dumps(values))
     bed.helm("install", RELEASE, chart, "-n", NAMESPACE, "-f", values_file, "--timeout=15m")
+    bed.wait_for_chart()
 
 
 def test_three_zones_are_upgraded_one_at_a_time_under_verified_io(empty_bed, tmp_path):
@@ -67,7 +64,7 @@ def test_three_zones_are_upgraded_one_at_a_time_under_verified_io(empty_bed, tmp
     before = uids(pods_of(bed, EVERYTHING))
 
     upgrade = ("upgrade", RELEASE, bed.chart, "-n", NAMESPACE, "-f", values_file)
-    assert "bootstrap" not in bed.helm(*upgrade)
+    bed.helm(*upgrade)
     wait_until_replaced(bed, EVERYTHING, before)
     workload.verify()
     print(f"longest pause of the upgrade: {workload.longest_pause():.1f} s")
@@ -105,11 +102,10 @@ def test_three_zones_are_upgraded_one_at_a_time_under_verified_io(empty_bed, tmp
     workload.start(bed.nodes[2])
 
 
-@pytest.mark.parametrize("version", list(RELEASES)[1:])
-def test_the_defaults_of_a_release_are_upgraded_under_verified_io(empty_bed, version):
+def test_the_defaults_of_the_release_are_upgraded_under_verified_io(empty_bed):
     bed = empty_bed
     options = ("-n", NAMESPACE, f"--set=image.repository={bed.image_repository}")
-    bed.helm("install", RELEASE, bed.load_released(version), "--create-namespace", *options)
+    bed.helm("install", RELEASE, bed.load_released(PREVIOUS), "--create-namespace", *options)
     bed.wait_for_chart()
     workload = Workload(bed, "writer")
     workload.start(bed.nodes[1])
@@ -122,7 +118,7 @@ def test_the_defaults_of_a_release_are_upgraded_under_verified_io(empty_bed, ver
 
     wait_until_whole(bed)
     [operator] = pods_of(bed, "operator")
-    assert ("--node-failover" in json.dumps(operator["spec"])) == (version != "0.2.0")
+    assert "--node-failover" in json.dumps(operator["spec"])
     workload.stop()
     bed.kubectl(
         "drain", bed.nodes[1], "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=5m"

@@ -1,7 +1,7 @@
 """A large store that a crash left behind opens under the last release, and the other way round.
 
-This version runs with a cache that holds an eighth of the checksums, so its checkpoints merge most
-pages from their slots. The release keeps all checksums, and verifies every read with them.
+Both run with a cache that holds an eighth of the checksums, so their checkpoints merge most
+pages from their slots.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness.paths import ROOT
+from harness.releases import PREVIOUS
 
 from curve_py.bench.sparse_store import VOLUME, sparse_store
 from curve_py.bench.temporary import configure
 from curve_py.cli.output import Output
-from curve_py.errors import UnavailableError
 
 SECTOR, GIB = 4096, 1024**3
 VOLUME_BYTES = 128 * GIB
@@ -92,14 +92,12 @@ def start(store, programs=None):
 
 
 def test_a_crashed_store_opens_in_both_directions():
-    programs = subprocess.check_output([ROOT / "tools/build-release", "0.4.0"], text=True).strip()
+    programs = subprocess.check_output([ROOT / "tools/build-release", PREVIOUS], text=True).strip()
     with sparse_store(Output(True), VOLUME_BYTES, replicas=2, options=SMALL_CACHE) as store:
         store.inflate()
         writer = Writer(store)
         writer.write_and_crash()
         start(store, programs)
-        with pytest.raises(UnavailableError, match="no figure"):
-            store.metric("checksum_misses_total")
         writer.verify()
         writer.write_and_crash()
         start(store)

@@ -132,7 +132,7 @@ def start_successor(name: str) -> int:
 
 
 def adopt(agent: AgentClient, devices: list[pb.Device], holder: int) -> int:
-    """A worker without a holder is taken over in the same way as an agent of 0.1.0."""
+    """A worker without a holder is taken over."""
     worker = worker_pid(holder)
     os.kill(holder, signal.SIGKILL)
     successor = start_successor("first")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 
 from csi_driver.controller.snapshots.records import LABEL_BACKUP
-from curve_py.errors import NotFoundError, UnsupportedError
+from curve_py.errors import NotFoundError
 from curve_py.proto import snapshot_pb2
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
@@ -19,10 +19,7 @@ _ENDED = ("done", "cancelled")
 
 async def list_backups(client: AsyncMetaClient, snapshot_id: int = 0) -> list[pb.Transfer]:
     """Of one snapshot or of all, oldest first."""
-    try:
-        answer = await client.call("ListTransfers", pb.ListTransfersRequest(volume_id=snapshot_id))
-    except UnsupportedError:  # these metaservers have no backups
-        return []
+    answer = await client.call("ListTransfers", pb.ListTransfersRequest(volume_id=snapshot_id))
     return [each for each in answer.transfers if each.kind == "backup"]
 
 

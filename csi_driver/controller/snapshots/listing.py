@@ -14,7 +14,6 @@ from csi_driver.controller.listing import ENTRIES_MAX, describe_volume
 from csi_driver.controller.snapshots.records import (
     describe_snapshot,
     find_snapshot,
-    find_volume,
 )
 from csi_driver.controller.snapshots.sources import LABEL_ENCRYPTED, by_labels
 from csi_driver.failures import aborted, invalid
@@ -67,28 +66,21 @@ async def describe_snapshots(
     one_of_each |= {each.volume_id: each for each in snapshots if LABEL_ENCRYPTED in each.labels}
     wanted = [i for i, each in one_of_each.items() if not (each.of_share or each.volume_deleted)]
     known = await _volumes_by_id(client, wanted)
-    sources = {i: await _source_id(client, each, known.get(i)) for i, each in one_of_each.items()}
+    sources = {i: _source_id(each, known.get(i)) for i, each in one_of_each.items()}
     return [describe_snapshot(each, sources[each.volume_id]) for each in snapshots]
 
 
 async def _volumes_by_id(client: AsyncMetaClient, ids: list[int]) -> dict[int, meta_pb2.Volume]:
-    """Metaservers before 0.4.0 answer with a plain page, which may lack some of them."""
     if not ids:
         return {}
-    request = meta_pb2.ListVolumesRequest(
-        after_volume_id=min(ids) - 1, limit=len(ids), volume_ids=ids
-    )
+    request = meta_pb2.ListVolumesRequest(limit=len(ids), volume_ids=ids)
     return {each.id: each for each in (await client.call("ListVolumes", request)).volumes}
 
 
-async def _source_id(
-    client: AsyncMetaClient, snapshot: pb.Snapshot, volume: meta_pb2.Volume | None
-) -> str:
+def _source_id(snapshot: pb.Snapshot, volume: meta_pb2.Volume | None) -> str:
     """The id that ListVolumes gives the snapshot's volume, which includes its transport."""
     if snapshot.of_share:
         return str(ShareHandle(snapshot.volume_id, snapshot.volume_uuid))
     is_encrypted = bool(by_labels(snapshot.labels, snapshot.volume_id))
     handle = Handle(snapshot.volume_id, snapshot.volume_uuid, encrypted=is_encrypted)
-    if volume is None and not snapshot.volume_deleted:
-        volume = await find_volume(client, handle)
     return str(handle) if volume is None else describe_volume(volume, is_encrypted).volume.volume_id

@@ -36,7 +36,7 @@ def run(
     json: JsonOption = False,
 ) -> None:
     """Print a token with which other hosts can join the cluster."""
-    from curve_py.host.network import issue_token, services_unsupported  # too slow for a --help
+    from curve_py.host.network import issue_token  # too slow for a --help
 
     seconds = shared.valid_seconds(valid_for)
     services = shared.chosen_services(gateway, share_server, worker)
@@ -48,8 +48,6 @@ def run(
         if node and not credential.held().trusted:
             calls.run(cluster.client, prepare_for_keys())
         token = issue_token(cluster, addresses, seconds, node, services)
-    if not token.admits(services):
-        raise services_unsupported()
     output = Output(json)
     output.result(shared.token_fields(token), token.text)
     keys = " or ".join(["the key of a new node", *services])

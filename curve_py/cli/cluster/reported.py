@@ -8,7 +8,6 @@ from curve_py.client import ChunkserverInfo
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.status import metaserver_info
 from curve_py.rules.health.survey import Survey
-from curve_py.version import UNREPORTED_VERSION
 
 
 def reported_metaservers(survey: Survey) -> list[dict[str, Any]]:
@@ -25,7 +24,7 @@ def reported_metaservers(survey: Survey) -> list[dict[str, Any]]:
                 "pid": node.pid if node else None,
                 "address": meta.grpc_address,
                 "http_address": node.http_address if node else "",
-                "version": (node.version or UNREPORTED_VERSION) if node else "",
+                "version": node.version if node else "",
                 "hostname": node.hostname if node else "",
             }
         )

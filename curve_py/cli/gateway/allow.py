@@ -8,9 +8,9 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.gateway.fields import (
-    NoWaitOption,
     TimeoutOption,
     VolumeArgument,
+    WaitOption,
     print_change,
 )
 from curve_py.cli.nvme_options import (
@@ -44,7 +44,7 @@ def run(
         bool, typer.Option("--replace", help="Drop the keys and the --read-only that you omit.")
     ] = False,
     timeout: TimeoutOption = WAIT_SECONDS,
-    no_wait: NoWaitOption = False,
+    wait: WaitOption = True,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -65,4 +65,4 @@ def run(
         export = cluster.gateways().update(
             volume, allow=allowed, any_host=any_host or None, replace=replace
         )
-        print_change(Output(json), cluster, export, 0 if no_wait else timeout)
+        print_change(Output(json), cluster, export, timeout if wait else 0)

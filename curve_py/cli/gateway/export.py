@@ -8,9 +8,9 @@ import typer
 
 from curve_py.cli.gateway.fields import (
     GatewayOption,
-    NoWaitOption,
     TimeoutOption,
     VolumeArgument,
+    WaitOption,
     print_change,
 )
 from curve_py.cli.nvme_options import (
@@ -38,7 +38,7 @@ def run(
     ] = False,
     raw: RawOption = False,
     timeout: TimeoutOption = WAIT_SECONDS,
-    no_wait: NoWaitOption = False,
+    wait: WaitOption = True,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -57,4 +57,4 @@ def run(
             gateways=gateway or (),
             raw=raw,
         )
-        print_change(Output(json), cluster, export, 0 if no_wait else timeout)
+        print_change(Output(json), cluster, export, timeout if wait else 0)

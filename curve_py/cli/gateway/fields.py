@@ -21,9 +21,9 @@ GatewayOption = Annotated[
 # `--wait T` is the released spelling. verb.py accepts --wait without a time too.
 TimeoutOption = Annotated[
     float,
-    seconds_option("--timeout", "--wait", meaning="How long to wait for the gateways.", least=0),
+    seconds_option("--timeout", meaning="How long to wait for the gateways.", least=0),
 ]
-NoWaitOption = Annotated[bool, typer.Option("--no-wait", help="Do not wait for the gateways.")]
+WaitOption = Annotated[bool, typer.Option(help="Wait for the gateways.")]
 
 
 def export_fields(export: ExportInfo) -> dict[str, Any]:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from curve_py.cli.gateway.fields import (
     GatewayOption,
-    NoWaitOption,
     TimeoutOption,
     VolumeArgument,
+    WaitOption,
     print_change,
 )
 from curve_py.cli.options import DirOption, JsonOption
@@ -20,7 +20,7 @@ def run(
     volume: VolumeArgument,
     gateway: GatewayOption = None,
     timeout: TimeoutOption = WAIT_SECONDS,
-    no_wait: NoWaitOption = False,
+    wait: WaitOption = True,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -33,4 +33,4 @@ def run(
         raise InvalidError("No gateway is named.", "Give each one with --gateway NAME.")
     with Cluster.connect(dir) as cluster:
         export = cluster.gateways().update(volume, gateways=gateway)
-        print_change(Output(json), cluster, export, 0 if no_wait else timeout)
+        print_change(Output(json), cluster, export, timeout if wait else 0)

@@ -9,7 +9,7 @@ from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import attachment_fields, device_fields
 from curve_py.client import Cluster, VolumeInfo
 from curve_py.discovery.directory import ClusterDirectory
-from curve_py.errors import ForbiddenError, NotFoundError, UnsupportedError
+from curve_py.errors import ForbiddenError, NotFoundError
 from curve_py.local.agent import LocalAgent
 from curve_py.proto import agent_pb2 as pb
 
@@ -74,7 +74,7 @@ def run(
 
 def _attached_snapshots(cluster: Cluster) -> list[VolumeInfo]:
     found = []
-    with contextlib.suppress(UnsupportedError, ForbiddenError):  # old metaservers; a node's key
+    with contextlib.suppress(ForbiddenError):  # a node's key
         for snapshot in cluster.snapshots().list(only_attached=True):
             with contextlib.suppress(NotFoundError):  # deleted meanwhile
                 found.append(cluster.volumes().get(snapshot.name))

@@ -8,16 +8,16 @@ from dataclasses import asdict
 from typing import Any
 
 from curve_py.client import AttachmentInfo, Cluster, QosLimits, VolumeCondition, VolumeInfo
-from curve_py.errors import ForbiddenError, UnsupportedError
+from curve_py.errors import ForbiddenError
 from curve_py.proto import agent_pb2 as pb
 from curve_py.sizes import format_size
 from curve_py.types import CLAIM_LABEL
 
 
 def conditions_of(cluster: Cluster, volumes: Sequence[VolumeInfo]) -> dict[int, VolumeCondition]:
-    """Has every volume, also if the metaservers are too old to tell, or the key may not ask."""
+    """Has every volume, also if the key may not ask."""
     found = {each.volume_id: VolumeCondition(each.volume_id) for each in volumes}
-    with contextlib.suppress(UnsupportedError, ForbiddenError):
+    with contextlib.suppress(ForbiddenError):
         found |= {each.volume_id: each for each in cluster.volumes().conditions(list(found))}
     return found
 

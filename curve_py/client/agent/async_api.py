@@ -16,7 +16,6 @@ from curve_py.client.agent.calls import (
     CHANNEL_OPTIONS,
     ROUTE_SECONDS,
     Attempts,
-    check_understood,
 )
 from curve_py.linux.read_ahead import parse_read_ahead
 from curve_py.proto import agent_pb2 as pb
@@ -80,8 +79,6 @@ class AsyncAgentClient:
             partitions=partitions,
             read_ahead_bytes=read_ahead_bytes,
         )
-        if migrate or persist or partitions or (read_ahead_bytes is not None):
-            check_understood(request, await self.list())
         device: pb.Device = await self._call("Attach", request, seconds)
         return device
 
@@ -109,7 +106,7 @@ class AsyncAgentClient:
     async def list(
         self, seconds: float = CALL_SECONDS, *, volume_id: int = 0, explain_waits: bool = False
     ) -> pb.ListDevicesResponse:
-        """`volume_id` asks for one volume's device. Agents before 0.4.0 still list all."""
+        """`volume_id` asks for one volume's device."""
         request = pb.ListDevicesRequest(volume_id=volume_id, explain_waits=explain_waits)
         answer: pb.ListDevicesResponse = await self._call("List", request, seconds)
         return answer

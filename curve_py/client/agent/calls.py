@@ -1,4 +1,4 @@
-"""The timeouts, retries and version check of calls to the node agent."""
+"""The timeouts and retries of calls to the node agent."""
 
 from __future__ import annotations
 
@@ -7,10 +7,8 @@ from pathlib import Path
 import grpc
 
 from curve_py import clock
-from curve_py.chart import by_place
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.errors import UnavailableError, UnsupportedError
-from curve_py.proto import agent_pb2 as pb
+from curve_py.errors import UnavailableError
 from curve_py.service.connection_options import channel_options
 from curve_py.service.rpc_errors import from_rpc_error
 
@@ -22,22 +20,7 @@ ROUTE_SECONDS = 60.0  # longer than the agent waits for a share's server
 # An agent that is being replaced returns within this time. Every call is safe to repeat.
 REPLACED_SECONDS = 5.0
 _PAUSE_SECONDS = 0.05
-_NEWER_FIELDS = ("migrate", "persist", "partitions")
 CHANNEL_OPTIONS = channel_options(first_pause_ms=50, pause_ms_max=500)
-
-
-def check_understood(request: pb.AttachDeviceRequest, agent: pb.ListDevicesResponse) -> None:
-    """An older agent would ignore these fields, and might fence the guest that is to migrate."""
-    if request.HasField("read_ahead_bytes") and agent.version in ("", "0.2.0", "0.3.0"):
-        option = "read-ahead"
-    elif agent.version in ("", "0.2.0"):
-        option = next(each for each in _NEWER_FIELDS if getattr(request, each))
-    else:
-        return
-    raise UnsupportedError(
-        f"The node agent is too old for --{option}.",
-        by_place("Restart it with: curve upgrade", "Wait until this node's agent is upgraded."),
-    )
 
 
 class Attempts:

@@ -1,21 +1,16 @@
-"""The operations that ask whether servers may stop, and that take turns to stop them.
-
-A leader before version 0.4.0 grants no turns. The operations then gather the evidence and run the
-same rule themselves. They change nothing there, and use only RPCs of version 0.1.0.
-"""
+"""The operations that ask whether servers may stop, and that take turns to stop them."""
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Set
 
 from curve_py import clock
 from curve_py.client.core.calls import Operation, Pause, Rpc
 from curve_py.client.status.health import ask_nodes
-from curve_py.errors import ConflictError, UnsupportedError
+from curve_py.errors import ConflictError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.stopping import Evidence, Server, check_stop
+from curve_py.rules.stopping import Evidence, Server
 
 _CALL_SECONDS = 10.0
 _HAND_OVER_SECONDS = 30.0
@@ -46,14 +41,11 @@ def request_stop(
     began, granted_at = clock.monotonic(), 0.0
     while True:
         try:
-            try:
-                answer = yield Rpc("RequestStop", request, _CALL_SECONDS)
-            except UnsupportedError:
-                return check_stop((yield from gather()), need, stopping, leaving)
+            answer = yield Rpc("RequestStop", request, _CALL_SECONDS)
             granted_at = granted_at or clock.monotonic()
             # A leadership that does not move costs only an election.
             if not answer.leader_count or clock.monotonic() > granted_at + _HAND_OVER_SECONDS:
-                return None
+                return
         except ConflictError:  # a copyset also looks unwell while its leadership moves
             if clock.monotonic() >= max(
                 began + patience_seconds, granted_at and granted_at + _HAND_OVER_SECONDS
@@ -64,8 +56,7 @@ def request_stop(
 
 def end_turn(holder: str) -> Operation[None]:
     """Does nothing unless `holder` has the turn."""
-    with contextlib.suppress(UnsupportedError):
-        yield Rpc("EndTurn", pb.EndTurnRequest(holder=holder), _CALL_SECONDS)
+    yield Rpc("EndTurn", pb.EndTurnRequest(holder=holder), _CALL_SECONDS)
 
 
 def _message(servers: Set[Server]) -> pb.Servers:

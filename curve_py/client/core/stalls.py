@@ -96,7 +96,7 @@ class StallReporter:
                 if clock.monotonic() >= self._reported.get(key, 0.0) + _REPEAT_SECONDS:
                     self._reported[key] = clock.monotonic()
                     self._send(key, stall)
-        except CurveError as error:  # older metaservers do not know the call
+        except CurveError as error:
             _log.debug("a stall is not reported", extra={"error": str(error)})
 
     def _send(self, key: tuple[int, int], stall: pb.Stall | None) -> None:

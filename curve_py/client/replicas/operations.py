@@ -31,18 +31,9 @@ def tasks() -> Operation[TaskList]:
 def task_page(
     after_id: int = 0, limit: int = _TRANSFERS_PER_PAGE, volume: str = ""
 ) -> Operation[pb.ListTasksResponse]:
-    """All moves and a page of the transfers. It also pages the answer of a leader before 0.4.0."""
+    """All moves and a page of the transfers."""
     page = TransferPage(after_id=after_id, limit=limit, volume_name=volume)
     answer: pb.ListTasksResponse = yield Rpc("ListTasks", pb.ListTasksRequest(page=page))
-    found = [
-        each
-        for each in answer.transfers
-        if each.id > after_id and volume in ("", each.name.partition("@")[0])
-    ]
-    if found[limit:]:
-        answer.next_after_id = found[limit - 1].id
-    answer.ClearField("transfers")
-    answer.transfers.extend(found[:limit])
     return answer
 
 

@@ -74,7 +74,6 @@ class SnapshotPages:
         self, volume: str, group: str, with_space: bool, only_attached: bool = False
     ) -> None:
         self.has_more = True
-        self._only_attached = only_attached  # older metaservers list all
         volume, _, short_name = volume.partition("@")
         self._request = partial(
             pb.ListSnapshotsRequest,
@@ -91,8 +90,7 @@ class SnapshotPages:
         self.has_more = page.more and bool(page.snapshots)
         if self.has_more:
             self._after_id = page.snapshots[-1].id
-        wanted = (e for e in page.snapshots if e.attachment_count or not self._only_attached)
-        return [snapshot_info(message) for message in wanted]
+        return [snapshot_info(message) for message in page.snapshots]
 
 
 # --- Schedules ----------------------------------------------------------------------------------

@@ -46,7 +46,6 @@ def page(
             dict(each.labels),
         )
         for each in answer.volumes
-        if name in ("", each.name)  # older metaservers list all
     ]
     return volumes, answer.next_after_volume_id or None
 

@@ -17,7 +17,7 @@ from curve_py import clock, supervisor
 from curve_py.access import steps
 from curve_py.access.credential import RELOAD_SECONDS, TRUST_SECONDS, Credential, rank
 from curve_py.access.keyring import Keyring, Step
-from curve_py.errors import BusyError, ConflictError, CurveError, UnsupportedError
+from curve_py.errors import BusyError, ConflictError, CurveError
 from curve_py.proto.access_pb2 import KeyringState
 from curve_py.types import new_uuid
 from metaserver.domain.cluster import RequireFeatures
@@ -150,11 +150,8 @@ class Security:
     async def is_ahead(self, address: str) -> bool:
         """Whether that server has a later keyring than this one. Raises CurveError."""
         keyring = self._credential.keyring()
-        try:
-            async with self._calls:
-                return (await self._deliver(keyring, address)).generation > keyring.generation
-        except UnsupportedError:
-            return False
+        async with self._calls:
+            return (await self._deliver(keyring, address)).generation > keyring.generation
 
     def _begin(self, keyring: Keyring) -> None:
         self._progress, self._confirmed, self._everywhere_since = Progress(keyring), set(), None
@@ -228,8 +225,6 @@ class Security:
         try:
             async with self._calls:
                 state = await self._deliver(keyring, address)
-        except UnsupportedError:
-            return f"The {kind} {address} is too old. Upgrade it."
         except CurveError as error:
             remedy = error.remedy or "Start it, or remove it from the cluster."
             return f"The {kind} {address} has not confirmed the keyring: {error.message} {remedy}"

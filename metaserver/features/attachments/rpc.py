@@ -9,12 +9,12 @@ from typing import Any
 from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.access.keyring import Adoption, Keyring
-from curve_py.errors import FencedError, InvalidError, NotFoundError, UnsupportedError
+from curve_py.errors import FencedError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
 from curve_py.proto.gateway_pb2 import HostAccess
 from curve_py.service.callers import caller
-from curve_py.types import NODE_CHARACTERS_MAX, NVME_EXPORT_HOLDER, SECTOR_BYTES
+from curve_py.types import NODE_CHARACTERS_MAX
 from metaserver.api.conditions import as_own_node
 from metaserver.api.convert import (
     any_content_of,
@@ -30,7 +30,6 @@ from metaserver.api.rpc import (
     CLIENTS,
     MOUNTERS,
     PROVISIONERS,
-    VIEWERS,
     Calls,
     check_role,
     rpc,
@@ -63,10 +62,8 @@ from metaserver.features.attachments.maps import EncodedMap
 from metaserver.features.attachments.places import place_of
 from metaserver.features.attachments.records import Attachment, AttachMode, Node
 from metaserver.features.attachments.users import check_unused, end_predecessors
-from metaserver.features.transfers.records import TransferKind
 from metaserver.features.volumes.records import VolumeContent
 from metaserver.service.acting_key import acting_key, own_request_id
-from metaserver.service.passes import in_slices
 
 _HOLDER_CHARACTERS_MAX = 256
 
@@ -109,21 +106,6 @@ def attachable(state: MetaState, key: KeyRecord, request: Any) -> None:
         gateway=request.gateway,
     )
     check_attach(state, key, command)
-
-
-def _check_sectors_do_not_matter(state: MetaState, request: pb.AttachVolumeRequest) -> None:
-    """A client before version 0.3.0 would give a device, or a backup, sectors of 4096 bytes."""
-    volume = state.find_volume(request.name, request.volume_id)
-    if volume is None or volume.sector_bytes == SECTOR_BYTES:
-        return
-    is_device = request.node_id or request.gateway or request.holder.startswith(NVME_EXPORT_HOLDER)
-    tasks = state.transfers.held_by(request.holder)
-    if is_device or any(each.kind is TransferKind.BACKUP for each in tasks):
-        raise UnsupportedError(
-            f"Volume '{volume.name}' has sectors of {volume.sector_bytes} bytes, which "
-            f"{request.holder} is too old for.",
-            "Upgrade that agent, gateway, export or worker to version 0.3.0 or later.",
-        )
 
 
 def _check_place(request: pb.AttachVolumeRequest | pb.WatchVolumeMapRequest) -> None:
@@ -202,8 +184,6 @@ class AttachmentCalls(Calls):
         if self._state.log_version >= LOG_0_4:
             host, zone = place_of(self._state, request)
             command = replace(command, host=host, zone=zone)
-        if not request.knows_sector_size:
-            _check_sectors_do_not_matter(self._state, request)
         if command.migrate:
             if command.mode is not AttachMode.EXCLUSIVE or command.gateway:
                 raise InvalidError("Only an exclusive attachment can migrate.")
@@ -268,12 +248,6 @@ class AttachmentCalls(Calls):
             request.node_id, request.finished_batch, self._replicator.require_leader
         )
         return pb.SyncOrders(batch=batch, volume_ids=sorted(volume_ids))
-
-    @rpc(VIEWERS)
-    async def ListNodes(self, request: pb.ListNodesRequest, _: Any) -> pb.ListNodesResponse:
-        state = await self._replicator.read_barrier()
-        nodes = [node_message(each) async for each in in_slices(state.nodes.values())]
-        return pb.ListNodesResponse(nodes=nodes)
 
     @rpc(PROVISIONERS, VOLUME_ID)
     async def PublishVolume(self, request: pb.PublishVolumeRequest, context: Any) -> pb.Volume:

@@ -122,7 +122,7 @@ class TransferCalls(Calls):
         # Under another worker's name, a key would get that worker's tasks with their credentials.
         name = f"{request.worker} (key {key.name})" if (key := acting_key.get()) else request.worker
         orders = await self._workers.heartbeat(
-            Worker(name, request.backups_max, request.local_transfer_id, request.reads_all_images),
+            Worker(name, request.backups_max, request.local_transfer_id),
             [report_of(each) for each in request.reports],
             request.leaving,
         )

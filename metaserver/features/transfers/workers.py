@@ -20,7 +20,6 @@ from curve_py.backup.blocks import WINDOW_BYTES
 from curve_py.chart import by_place
 from curve_py.errors import CurveError, ErrorKind
 from curve_py.rules.placement import volume_ranges
-from curve_py.sources.pin import Pin
 from curve_py.supervisor import wait_for
 from metaserver.domain import mirrors
 from metaserver.domain.log_version import LOG_0_4
@@ -63,7 +62,6 @@ class Worker:
     name: str
     backups_max: int
     local_transfer_id: int  # not 0: it is a client that loads a source of its own
-    reads_all_images: bool = True
     heard_at: float = field(default_factory=clock.monotonic)
 
 
@@ -278,8 +276,7 @@ class Workers:
     def _choose(self, worker: Worker) -> list[Transfer]:
         """The free transfers that this worker is to take now."""
         if number := worker.local_transfer_id:
-            own = (each for each in self._free(None) if each.transfer_id == number)
-            return [each for each in own if self._can_read(worker, each)]
+            return [each for each in self._free(None) if each.transfer_id == number]
         chosen = []
         for kind in filter(self._queues.get, TransferKind):
             held, busy = self._counts(kind)
@@ -287,10 +284,9 @@ class Workers:
                 able = self._able(kind, held, busy)
                 if able.get(worker.name) != min(able.values(), default=0):
                     break
-                if self._can_read(worker, transfer):
-                    chosen.append(transfer)
-                    held[worker.name] += 1
-                    busy[worker.name] += 1
+                chosen.append(transfer)
+                held[worker.name] += 1
+                busy[worker.name] += 1
         return chosen
 
     def _counts(self, kind: TransferKind) -> tuple[Counter[str], Counter[str]]:
@@ -303,16 +299,11 @@ class Workers:
         """The workers that have room for a transfer of that kind, and how many each runs."""
 
         def has_place(each: Worker) -> bool:
-            if kind is TransferKind.BACKUP:
-                return busy[each.name] < each.backups_max and held[each.name] < _BACKUPS_HELD_MAX
-            return kind is not TransferKind.MIRROR or each.reads_all_images
+            if kind is not TransferKind.BACKUP:
+                return True
+            return busy[each.name] < each.backups_max and held[each.name] < _BACKUPS_HELD_MAX
 
         return {each.name: busy[each.name] for each in self._general_workers() if has_place(each)}
-
-    def _can_read(self, worker: Worker, transfer: Transfer) -> bool:
-        """A worker of version 0.2.0 would fail the load of an image in a newer format."""
-        content = transfer.content
-        return worker.reads_all_images or not (content and Pin.names_format(content.version))
 
     def _is_free(self, transfer: Transfer, run: _Run) -> bool:
         """A base must not be written before all its copysets have created it (R17)."""

@@ -13,7 +13,7 @@ import tarfile
 import pytest
 from cluster.hosts.systemd_hosts import SystemdHost
 from harness.paths import BUILD, ROOT
-from harness.releases import RELEASES
+from harness.releases import PREVIOUS, RELEASES
 from harness.wait import eventually
 
 from curve_py.version import VERSION
@@ -150,9 +150,8 @@ def test_a_mounted_volume_outlasts_restarts_an_upgrade_and_the_removal(three, de
     assert one.run("systemctl show --value -p NFileDescriptorStore curve-agent") == "0\n"
 
 
-@pytest.mark.parametrize("version", list(RELEASES)[1:])
-def test_hosts_of_a_release_move_to_the_package(three, debs, version):
-    built = subprocess.check_output([ROOT / "tools/build-release", version], text=True)
+def test_hosts_of_the_previous_release_move_to_the_package(three, debs):
+    built = subprocess.check_output([ROOT / "tools/build-release", PREVIOUS], text=True)
     writer = form_cluster(three, f"{built.strip()}/curve")
     before = starts(three)
     for host in three:
@@ -171,13 +170,13 @@ def test_hosts_of_a_release_move_to_the_package(three, debs, version):
 
 @pytest.fixture(scope="module")
 def old_debs():
-    """The folder with the packages of 0.4.0, which its own scripts build."""
-    source = BUILD / "package-hosts/0.4.0"
-    if len(list(source.glob("dist/*.deb"))) < 2:
+    """The folder with the package of the previous release, which its own scripts build."""
+    source = BUILD / "package-hosts" / PREVIOUS
+    if not any(source.glob("dist/*.deb")):
         source.mkdir(parents=True, exist_ok=True)
         script = f"""unset CURVE_BUILD CURVE_VENV CURVE_DIST PYTHONPATH
-            git -C {ROOT} archive {RELEASES["0.4.0"]} | tar -x
-            tools/package deb && tools/debian-13 tools/package deb"""
+            git -C {ROOT} archive {RELEASES[PREVIOUS]} | tar -x
+            tools/package deb"""
         subprocess.run(["sh", "-ec", script], cwd=source, check=True)
     return source / "dist"
 
@@ -214,17 +213,12 @@ def serve_alone(host, consent="--accept-risk"):
     return host.spawn(WRITER)
 
 
-@pytest.mark.parametrize(
-    ("debian", "number"), [("bookworm", 12), ("trixie", 13)], indirect=["debian"]
-)
-def test_the_package_follows_that_of_0_4_0_and_needs_no_python(debian, number, dist, old_debs):
-    apt_install(debian, *old_debs.glob(f"*debian{number}*.deb"))
+@pytest.mark.parametrize("debian", ["bookworm"], indirect=True)
+def test_the_package_follows_that_of_the_previous_release(debian, dist, old_debs):
+    apt_install(debian, *old_debs.glob("*.deb"))
     writer = serve_alone(debian, consent="")  # that release knows no such option
     apt_install(debian, *dist.glob("*.deb"))
     assert json.loads(debian.run("curve upgrade --json"))["restarted"]
-    finish(writer)
-    debian.run(f"{APT} autoremove --purge && ! ls /usr/bin/python3*")
-    writer = debian.spawn(WRITER)
     assert json.loads(debian.run("curve upgrade --json")) == {"restarted": [], "left": []}
     debian.run("systemctl restart curve-agent")
     agent_is_back(debian)

@@ -183,7 +183,7 @@ def rest_api():
 
 def declared_names(source):
     """The reference lists all declared metrics, also those of services that do not run here."""
-    from curve_py.client.findings import CODES
+    from curve_py.rules.health.findings import CODES
 
     yield from ((f"finding {code}", "") for code in CODES)
     page = (source / "docs/reference/metrics.md").read_text()

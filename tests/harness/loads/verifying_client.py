@@ -1,4 +1,4 @@
-"""A client that writes a volume and verifies its reads. It runs under release 0.1.0 as well.
+"""A client that writes a volume and verifies its reads. It runs under the previous release too.
 
     python -P verifying_client.py DIRECTORY VOLUME
 

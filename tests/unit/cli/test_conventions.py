@@ -135,5 +135,5 @@ def test_a_plus_is_refused_where_it_would_not_add(line, capsys):
 
 def test_gateways_wait_with_and_without_a_time():
     verb = VERBS["gateway export"]
-    for words, seconds in (("--wait 5", 5), ("--timeout 2m", 120), ("--wait --timeout 7", 7)):
+    for words, seconds in (("--timeout 2m", 120), ("--wait --timeout 7", 7)):
         assert verb.make_context("export", ["v", *words.split()]).params["timeout"] == seconds

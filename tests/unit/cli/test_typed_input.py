@@ -131,7 +131,7 @@ def test_sizes_are_rounded_up(text, size_bytes, in_sectors):
 @pytest.mark.parametrize(
     ("text", "kept"), [("1.5Gi", "1.5Gi"), ("1.2Gi", "1288490189"), ("1e9", "1000000000")]
 )
-def test_a_step_is_kept_in_a_form_that_older_nodes_read(text, kept):
+def test_a_step_is_kept_as_it_is_written_or_in_bytes(text, kept):
     assert parse_parameters({"autoGrowLimit": "1Ti", "autoGrowStep": text}).auto_grow.step == kept
 
 

@@ -8,10 +8,9 @@ import pytest
 
 from curve_py import client
 
-# Installed console scripts, running older metaservers and the recorder of releases name these.
+# Installed console scripts and running older metaservers name these.
 USED_BY_OLDER_PROGRAMS = {
     "curve_py.cli.main": ["main"],
-    "curve_py.client.findings": ["CODES"],
     "curve_py.export.script": ["main"],
     "curve_py.gateway.script": ["main"],
     "curve_py.worker.child": ["main"],

@@ -336,9 +336,8 @@ async def test_a_quota_bounds_claims_and_capacity(cluster: Cluster, controller: 
     assert capacity.available_capacity <= capacity.maximum_volume_size.value == GIB
 
 
-@pytest.mark.parametrize("is_old", [False, True])
 async def test_one_request_finds_the_volumes_of_a_page_of_snapshots(
-    cluster: Cluster, controller: Controller, monkeypatch: pytest.MonkeyPatch, is_old: bool
+    cluster: Cluster, controller: Controller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     nvme = {"transport": "nvme-tcp"}  # which only the volume's record shows
     ids = [(await create(controller, f"v{i}", parameters=nvme)).volume_id for i in range(12)][::-2]
@@ -350,13 +349,11 @@ async def test_one_request_finds_the_volumes_of_a_page_of_snapshots(
 
     async def counted(method: str, question: Any) -> Any:
         asked.append(method)
-        if is_old and method == "ListVolumes":
-            question.ClearField("volume_ids")
         return await call(method, question)
 
     monkeypatch.setattr(cluster.client, "call", counted)
     assert [each.source_volume_id for each in await describe_snapshots(cluster.client, page)] == ids
-    assert asked == ["ListVolumes"] + ["GetVolume"] * (3 if is_old else 0)
+    assert asked == ["ListVolumes"]
 
 
 async def test_volumes_by_id_come_in_pages(cluster: Cluster, controller: Controller) -> None:

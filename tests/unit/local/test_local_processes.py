@@ -100,16 +100,10 @@ def test_strays_end_in_order_and_nobody_is_told_twice(tmp_path: Path) -> None:
     assert processes.stop(["agent"]) == ["agent"]
 
 
-@pytest.mark.parametrize(
-    "words", [["curve-exporter"], ["python", "-m", "curve_py.cli.main", "internal", "exporter"]]
-)
-def test_an_exporter_serves_and_is_found_by_either_command_line(
-    directory: ClusterDirectory, words: list[str]
-) -> None:
-    """The second one is that of release 0.1.0."""
+def test_an_exporter_serves_and_is_found_by_its_command_line(directory: ClusterDirectory) -> None:
     LocalCluster(directory).describe(3, 3, 64 * 1024**2)
     exports, address = Exports(directory), "127.0.0.1:0"
-    command = [console_script(words[0]), *words[1:], "--dir", directory.path, "--address", address]
+    command = [console_script("curve-exporter"), "--dir", directory.path, "--address", address]
     with subprocess.Popen(command) as exporter:
         control = exports.control_socket(exports.name_of(address))
         eventually(lambda: control.exists() or exporter.poll() is not None, seconds=TEST_SECONDS)

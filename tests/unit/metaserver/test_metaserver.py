@@ -474,9 +474,8 @@ async def test_unpublishing_is_answered_once_the_node_is_fenced_everywhere(
     with pytest.raises(NotFoundError, match="no node"):
         await cluster.publish(made.id, "n1", pb.ATTACH_MODE_SHARED)
     for _ in range(2):
-        await cluster.call("RegisterNode", pb.RegisterNodeRequest(node_id="n1", zone="z"))
-    nodes = (await cluster.call("ListNodes", pb.ListNodesRequest())).nodes
-    assert [(node.node_id, node.zone) for node in nodes] == [("n1", "z")]
+        node = await cluster.call("RegisterNode", pb.RegisterNodeRequest(node_id="n1", zone="z"))
+        assert (node.node_id, node.zone) == ("n1", "z")
     published = await cluster.publish(made.id, "n1")
     assert [(p.node_id, p.single_node) for p in published.publications] == [("n1", True)]
     attached = await cluster.attach("a", node_id="n1", published=True)
@@ -524,8 +523,11 @@ async def test_nodes_come_and_go_without_end(
     monkeypatch.setattr(publications, "_FORGET_FROM", 6)
     for number in range(20):
         await cluster.call("RegisterNode", pb.RegisterNodeRequest(node_id=f"n{number}", zone="z"))
-    nodes = (await cluster.call("ListNodes", pb.ListNodesRequest())).nodes
-    assert [node.node_id for node in nodes] == [f"n{number}" for number in range(14, 20)]
+    await cluster.ready()
+    volume = await cluster.create("v")
+    with pytest.raises(NotFoundError, match="no node"):
+        await cluster.publish(volume.id, "n13")
+    await cluster.publish(volume.id, "n14")
 
 
 async def test_content_is_marked(cluster: Cluster) -> None:

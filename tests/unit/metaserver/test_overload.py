@@ -33,12 +33,12 @@ from curve_py.service.call_queue import URGENT_METHODS, CallQueue
 from curve_py.service.meta_client import AsyncMetaClient
 from metaserver.api.rpc import RPCS
 from metaserver.domain.health_view import StoreState
-from metaserver.features.attachments import rpc as attachment_rpc
 from metaserver.features.gateways.duties import Gateways
 from metaserver.features.policies.changes import wanted_policy
 from metaserver.features.policies.commands.policies import RunPolicy, SetPolicy
 from metaserver.features.policies.duties import PolicyKeeper
 from metaserver.features.policies.troubles import all_troubles
+from metaserver.features.pools import rpc as pool_rpc
 from metaserver.features.shares.duties import Shares
 from metaserver.features.snapshots import scheduling
 from metaserver.features.transfers.records import Progress, Remote, Transfer
@@ -127,15 +127,14 @@ def test_attentive_time_is_the_sum_of_what_has_counted():
 
 async def test_a_flood_of_costly_calls_hides_no_heartbeat_and_no_death(cluster, monkeypatch):
     await cluster.ready()
-    await cluster.call("RegisterNode", pb.RegisterNodeRequest(node_id="n", zone="z"))
-    monkeypatch.setattr(attachment_rpc, "node_message", lambda _: advance(0.48) or pb.Node())
+    monkeypatch.setattr(pool_rpc, "pool_message", lambda *_, **__: advance(0.48) or pb.Pool())
     answers = []
 
     async def ask_for_ever():
         async with AsyncMetaClient(cluster.addresses, SECRET) as client:
             while True:
                 with contextlib.suppress(CurveError):
-                    answers.append(await client.call("ListNodes", pb.ListNodesRequest()))
+                    answers.append(await client.call("ListPools", pb.ListPoolsRequest()))
 
     agents = [asyncio.create_task(ask_for_ever()) for _ in range(20)]
     await cluster.stop(cluster.stores[0])
@@ -156,7 +155,8 @@ async def test_an_expired_call_is_not_begun(cluster, monkeypatch):
         patch.setattr(network._Call, "time_remaining", lambda _: 0.0)
         with pytest.raises(CurveError, match="expired before"):
             await cluster.client.ask(cluster.addresses[0], "RegisterNode", request)
-    assert not (await cluster.call("ListNodes", pb.ListNodesRequest())).nodes
+    with pytest.raises(CurveError, match="no node"):
+        await cluster.publish((await cluster.create("v")).id, "n")
 
 
 async def test_heartbeats_pass_the_queue_and_commands_pass_watches():

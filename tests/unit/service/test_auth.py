@@ -56,7 +56,7 @@ def verifier(**options: Any) -> auth.Verifier:
 
 def test_a_signed_request_is_let_in_once(clock: Clock) -> None:
     guard = verifier()
-    metadata = auth.sign(SECRET, METHOD, b"body")
+    metadata = auth.sign(SECRET, METHOD, b"body", guard.server_id)
     guard.verify(METHOD, metadata, b"body")
     with pytest.raises(UnauthenticatedError, match="replay"):
         guard.verify(METHOD, metadata, b"body")
@@ -65,7 +65,9 @@ def test_a_signed_request_is_let_in_once(clock: Clock) -> None:
 @pytest.mark.parametrize("part", ["body", "method", "secret", "time", "nonce", "mac"])
 def test_whatever_is_changed_is_noticed(clock: Clock, part: str) -> None:
     guard = verifier()
-    metadata = dict(auth.sign(b"t" * 32 if part == "secret" else SECRET, METHOD, b"body"))
+    metadata = dict(
+        auth.sign(b"t" * 32 if part == "secret" else SECRET, METHOD, b"body", guard.server_id)
+    )
     if part == "time":
         metadata[auth.KEY_TIME] = str(clock.now + 1)
     if part in ("nonce", "mac"):
@@ -82,7 +84,8 @@ def test_whatever_is_changed_is_noticed(clock: Clock, part: str) -> None:
         {auth.KEY_MAC: None},
         {auth.KEY_TIME: None},
         {auth.KEY_NONCE: None},
-        {auth.KEY_VERSION: "2"},
+        {auth.KEY_SERVER: None},
+        {auth.KEY_VERSION: "1"},
         {auth.KEY_TIME: "soon"},
         {auth.KEY_TIME: "-1"},
         {auth.KEY_TIME: str(1 << 70)},
@@ -92,9 +95,10 @@ def test_whatever_is_changed_is_noticed(clock: Clock, part: str) -> None:
     ],
 )
 def test_malformed_signatures_are_refused(clock: Clock, change: dict[str, str | None]) -> None:
-    metadata = {**dict(auth.sign(SECRET, METHOD, b"")), **change}
+    guard = verifier()
+    metadata = {**dict(auth.sign(SECRET, METHOD, b"", guard.server_id)), **change}
     with pytest.raises(UnauthenticatedError):
-        verifier().verify(METHOD, [(k, v) for k, v in metadata.items() if v is not None], b"")
+        guard.verify(METHOD, [(k, v) for k, v in metadata.items() if v is not None], b"")
 
 
 @pytest.mark.parametrize("off_ms", [-auth.WINDOW_MS - 1, auth.WINDOW_MS + 1])
@@ -103,7 +107,7 @@ def test_a_stale_time_is_refused(clock: Clock, off_ms: int) -> None:
     clock.now += 10 * auth.WINDOW_MS
     now = clock.now
     clock.now = now + off_ms
-    metadata = auth.sign(SECRET, METHOD, b"")
+    metadata = auth.sign(SECRET, METHOD, b"", guard.server_id)
     clock.now = now
     with pytest.raises(UnauthenticatedError, match="clocks") as raised:
         guard.verify(METHOD, metadata, b"")
@@ -111,29 +115,18 @@ def test_a_stale_time_is_refused(clock: Clock, off_ms: int) -> None:
     assert auth.seconds_off(raised.value) == 120
 
 
-def test_what_was_signed_before_the_server_started_is_to_be_signed_anew(clock: Clock) -> None:
+def test_what_was_signed_for_an_earlier_run_is_to_be_signed_anew(clock: Clock) -> None:
     """A restarted server has forgotten its nonces, so nothing from before may come again."""
-    metadata = auth.sign(SECRET, METHOD, b"")
-    clock.now += 1
-    guard = verifier()
+    metadata = auth.sign(SECRET, METHOD, b"", verifier().server_id)
     with pytest.raises(UnavailableError, match="Sign it again"):
-        guard.verify(METHOD, metadata, b"")
+        verifier().verify(METHOD, metadata, b"")
 
 
-def test_a_clock_that_was_ahead_at_the_start_and_is_set_right_locks_nobody_out(
-    clock: Clock,
-) -> None:
-    before = auth.sign(SECRET, METHOD, b"")  # an earlier run may have let it in
-    right = clock.now + 1
-    clock.now = right + 2 * 3600 * 1000
+def test_a_clock_that_was_ahead_at_the_start_locks_nobody_out(clock: Clock) -> None:
+    clock.now += 2 * 3600 * 1000
     guard = verifier()
-    clock.now = right
-    with pytest.raises(UnavailableError, match="Sign it again"):
-        guard.verify(METHOD, before, b"")
-    now = auth.sign(SECRET, METHOD, b"")
-    guard.verify(METHOD, now, b"")
-    with pytest.raises(UnauthenticatedError, match="replay"):
-        guard.verify(METHOD, now, b"")
+    clock.now -= 2 * 3600 * 1000
+    guard.verify(METHOD, auth.sign(SECRET, METHOD, b"", guard.server_id), b"")
 
 
 def test_a_full_memory_never_lets_a_replay_in(clock: Clock) -> None:
@@ -141,7 +134,7 @@ def test_a_full_memory_never_lets_a_replay_in(clock: Clock) -> None:
     sent = []
     for _ in range(50):
         clock.now += 1
-        metadata = auth.sign(SECRET, METHOD, b"")
+        metadata = auth.sign(SECRET, METHOD, b"", guard.server_id)
         guard.verify(METHOD, metadata, b"")
         sent.append(metadata)
     assert len(guard._nonces) == 10
@@ -149,7 +142,7 @@ def test_a_full_memory_never_lets_a_replay_in(clock: Clock) -> None:
         with pytest.raises(CurveError):
             guard.verify(METHOD, metadata, b"")
     clock.now += 1
-    guard.verify(METHOD, auth.sign(SECRET, METHOD, b""), b"")
+    guard.verify(METHOD, auth.sign(SECRET, METHOD, b"", guard.server_id), b"")
 
 
 def test_what_a_clock_that_was_ahead_has_filled_locks_nobody_out(clock: Clock) -> None:
@@ -158,18 +151,19 @@ def test_what_a_clock_that_was_ahead_has_filled_locks_nobody_out(clock: Clock) -
     clock.now += 3600 * 1000
     for _ in range(20):
         clock.now += 1
-        guard.verify(METHOD, auth.sign(SECRET, METHOD, b""), b"")
+        guard.verify(METHOD, auth.sign(SECRET, METHOD, b"", guard.server_id), b"")
     clock.now = right + 100
     for _ in range(5):
         clock.now += 1
-        metadata = auth.sign(SECRET, METHOD, b"")
+        metadata = auth.sign(SECRET, METHOD, b"", guard.server_id)
         guard.verify(METHOD, metadata, b"")
         with pytest.raises(UnauthenticatedError, match="replay"):
             guard.verify(METHOD, metadata, b"")
 
 
 def test_a_clock_that_was_ahead_for_a_moment_lets_no_replay_in(clock: Clock) -> None:
-    guard, metadata = verifier(), auth.sign(SECRET, METHOD, b"")
+    guard = verifier()
+    metadata = auth.sign(SECRET, METHOD, b"", guard.server_id)
     guard.verify(METHOD, metadata, b"")
     for jump_ms in (3_600_000, 5000 - 3_600_000):
         clock.now += jump_ms
@@ -182,16 +176,16 @@ def test_strangers_cannot_fill_the_memory(clock: Clock) -> None:
     guard = verifier(nonces_max=10)
     for _ in range(30):
         with pytest.raises(UnauthenticatedError):
-            guard.verify(METHOD, auth.sign(b"x" * 32, METHOD, b""), b"")
+            guard.verify(METHOD, auth.sign(b"x" * 32, METHOD, b"", guard.server_id), b"")
     assert not guard._nonces
 
 
 def test_old_nonces_are_forgotten(clock: Clock) -> None:
     guard = verifier()
     for _ in range(5):
-        guard.verify(METHOD, auth.sign(SECRET, METHOD, b""), b"")
+        guard.verify(METHOD, auth.sign(SECRET, METHOD, b"", guard.server_id), b"")
     clock.now += 2 * auth.WINDOW_MS
-    guard.verify(METHOD, auth.sign(SECRET, METHOD, b""), b"")
+    guard.verify(METHOD, auth.sign(SECRET, METHOD, b"", guard.server_id), b"")
     assert len(guard._nonces) == 1
 
 
@@ -276,6 +270,12 @@ async def test_without_the_secret_no_handler_runs(served: tuple[Recorder, str]) 
     await wrong.close()
 
 
+async def signed_for(channel: grpc.aio.Channel, body: bytes) -> tuple[tuple[str, str], ...]:
+    with pytest.raises(grpc.aio.AioRpcError) as refused:
+        await channel.unary_unary(METHOD)(body, metadata=auth.sign(SECRET, METHOD, body, ""))
+    return auth.sign(SECRET, METHOD, body, refused.value.trailing_metadata()[auth.KEY_SERVER])
+
+
 async def test_a_recorded_request_cannot_be_sent_again_or_changed(
     served: tuple[Recorder, str],
 ) -> None:
@@ -283,7 +283,7 @@ async def test_a_recorded_request_cannot_be_sent_again_or_changed(
     channel = grpc.aio.insecure_channel(address)
     raw = channel.unary_unary(METHOD)
     body = pb.GetVolumeRequest(name="a").SerializeToString()
-    metadata = auth.sign(SECRET, METHOD, body)
+    metadata = await signed_for(channel, body)
     await raw(body, metadata=metadata)
     other = pb.GetVolumeRequest(name="b").SerializeToString()
     for sent in (body, other):
@@ -299,7 +299,7 @@ async def test_bytes_that_are_no_message_are_a_clear_error(served: tuple[Recorde
     channel = grpc.aio.insecure_channel(address)
     body = b"\xff\xff\xff"
     with pytest.raises(grpc.RpcError) as refused:
-        await channel.unary_unary(METHOD)(body, metadata=auth.sign(SECRET, METHOD, body))
+        await channel.unary_unary(METHOD)(body, metadata=await signed_for(channel, body))
     assert "cannot be parsed" in str(refused.value.details())
     assert recorder.ran == []
     await channel.close()

@@ -259,8 +259,6 @@ def test_a_request_is_valid_for_one_server_only(signing):
     for change in ({auth.KEY_SERVER: other.server_id}, {auth.KEY_VERSION: "1"}):
         with pytest.raises(UnauthenticatedError):
             other.verify(GET, (metadata | change).items(), b"")
-    with pytest.raises(UnauthenticatedError, match="does not name its server"):
-        auth.Verifier(Credential(STRICT)).verify(GET, auth.sign(signing, GET, b""), b"")
 
 
 @given(st.data())

@@ -198,9 +198,8 @@ def check_boot(host):
 
 
 def check_upgrade(host):
-    """Under version 0.3.0, the agent runs without the target."""
     guest = host.run(GUEST_PID)
-    host.run("systemctl stop curve-volumes.target && /var/lib/dpkg/info/curve.postinst configure")
+    host.run("/var/lib/dpkg/info/curve.postinst configure")
     host.run("systemctl is-active curve-volumes.target && systemctl restart curve-agent")
     host.run(f"{SECTOR_IS_WRITTEN.format(1)} && kill -0 {guest}")
     check_log(host, "docker", "started")

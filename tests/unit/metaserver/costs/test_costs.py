@@ -265,7 +265,7 @@ async def policies(rpc, rest, url):
 
 async def servers(rpc, rest, url):
     for call in (
-        *("GetNodeStatus", "ListHosts", "ListNodes", "ListKeys", "GetTrust", "GetSecurity"),
+        *("GetNodeStatus", "ListHosts", "ListKeys", "GetTrust", "GetSecurity"),
         *("GetOwnKey", "GetHeardNodes", "ReportFindings", "StartEvents", "ScrubStores", "LogIn"),
         *(
             "GetMemberView",

@@ -1,6 +1,5 @@
-"""The filters and pages of lists, also with a leader that ignores them as version 0.3.0 does."""
+"""The filters and pages of lists."""
 
-import pytest
 from harness.models.bystanders import metered_cluster
 
 from curve_py.client.core.calls import run_async
@@ -9,24 +8,14 @@ from curve_py.client.snapshots.operations import SnapshotPages
 from curve_py.client.trash.operations import find
 from curve_py.proto.meta_pb2 import ATTACH_MODE_READ_ONLY
 
-NEW_FIELDS = {"ListTasks": "page", "ListTrash": "name", "ListSnapshots": "only_attached"}
 
-
-@pytest.mark.parametrize("is_old", [False, True])
-async def test_the_library_pages_and_filters_with_any_leader(tmp_path, monkeypatch, is_old):
+async def test_the_library_pages_and_filters(tmp_path, monkeypatch):
     monkeypatch.setattr("metaserver.features.transfers.convert.LISTED_MAX", 2)
     monkeypatch.setattr("metaserver.features.trash.rpc._PAGE_MAX", 2)
     async with metered_cluster(tmp_path, monkeypatch) as meter:
         await meter.add_bystanders(5, f"file://{tmp_path}", monkeypatch)
         await meter.cluster.attach("other-3@b", mode=ATTACH_MODE_READ_ONLY)
-        client, call = meter.cluster.client, meter.cluster.client.call
-
-        def without_new_fields(method, request, *more):
-            request.ClearField(NEW_FIELDS[method])
-            return call(method, request, *more)
-
-        if is_old:
-            monkeypatch.setattr(client, "call", without_new_fields)
+        client = meter.cluster.client
         listed = (await run_async(client, tasks())).transfers
         assert [each.name for each in listed] == [f"other-{n}@a" for n in range(5)]
         ids = [each.task_id for each in listed]
