@@ -134,7 +134,7 @@ class CurveTimeoutError(CurveError):
 
 
 class UnsupportedError(CurveError):
-    """This machine or this version of a service lacks the feature."""
+    """This machine or this version of a service cannot do it."""
 
     kind = ErrorKind.UNSUPPORTED
 

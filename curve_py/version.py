@@ -1,4 +1,9 @@
 """The version of the running program. The builds read it here, and tools/release raises it."""
 
 VERSION = "0.6.0"
-UNREPORTED_VERSION = "0.1.0"  # of a server that names no version: the one release that does not
+FLOOR_VERSION = "0.5.0"  # the oldest release whose programs work with this one
+
+
+def release_of(version: str) -> tuple[int, ...]:
+    """The leading numbers of a version, which compare as releases do."""
+    return tuple(int(part) for part in version[:20].split(".")[:2] if part.isdecimal())

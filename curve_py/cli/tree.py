@@ -139,15 +139,7 @@ class _Root(_Group):
             "dashboard",
         ],
         "Setting up a cluster": ["up", "down", "init", "join", "join-token", "leave", "upgrade"],
-        "Managing servers": [
-            "pool",
-            "host",
-            "disk",
-            "chunkserver",
-            "metaserver",
-            "metadata",
-            "feature",
-        ],
+        "Managing servers": ["pool", "host", "disk", "chunkserver", "metaserver", "metadata"],
         "Access": ["key", "security"],
         "Finding faults": ["diagnostics", "node", "copyset", "scrub", "store", "bench"],
     }
@@ -399,8 +391,9 @@ _GROUPS = {
         },
     ),
     "feature": _group(
-        "Enable new storage formats after an upgrade.",
+        "Complete an upgrade.",
         {"list": "feature.list_features", "show": "feature.show", "enable": "feature.enable"},
+        hidden=True,
     ),
     "task": _group(
         "Follow backups, loads and replica moves.",

@@ -181,13 +181,13 @@ class AsyncCluster(AsyncConnection):
         await run_async(self.client, start_events())
 
     async def features(self) -> list[FeatureState]:
-        """Returns the state of each feature, and the servers that it waits for."""
+        """Returns the steps of an upgrade, and the servers that each one waits for."""
         from curve_py.client.members.features import list_features
 
         return await run_async(self.client, list_features())
 
     async def enable_feature(self, name: str | None = None) -> None:
-        """Enables a feature and the earlier ones, by default all. That rules out a downgrade."""
+        """Completes an upgrade, unless it is given a name. That rules out a downgrade."""
         from curve_py.client.members.features import enable_feature
 
         await run_async(self.client, enable_feature(name))

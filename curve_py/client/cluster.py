@@ -180,13 +180,13 @@ class Cluster(Connection):
         run(self.client, start_events())
 
     def features(self) -> list[FeatureState]:
-        """Returns the state of each feature, and the servers that it waits for."""
+        """Returns the steps of an upgrade, and the servers that each one waits for."""
         from curve_py.client.members.features import list_features
 
         return run(self.client, list_features())
 
     def enable_feature(self, name: str | None = None) -> None:
-        """Enables a feature and the earlier ones, by default all. That rules out a downgrade."""
+        """Completes an upgrade, unless it is given a name. That rules out a downgrade."""
         from curve_py.client.members.features import enable_feature
 
         run(self.client, enable_feature(name))

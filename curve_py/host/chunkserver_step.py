@@ -5,12 +5,10 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from curve_py.discovery.host_layout import METASERVER_PORTS, chunkserver_ports
-from curve_py.errors import ConflictError
-from curve_py.features import GUARDS
+from curve_py.discovery.host_layout import chunkserver_ports
 from curve_py.host.disks import check_blank, store_path
 from curve_py.host.host import Host
-from curve_py.host.network import check_ports, listen_addresses
+from curve_py.host.network import listen_addresses
 from curve_py.host.partitions import erase_headers, find_partitions, write_table
 from curve_py.host.record import DiskRecord
 from curve_py.host.services import unit_word
@@ -25,9 +23,6 @@ def set_up_chunkserver(host: Host, disk: DiskRecord, disk_class: str) -> None:
     store = store_path(host.layout, disk)
     identity_file = store / "identity.json"
     if not disk.initialized:
-        # Older metaservers would not keep the replicas apart. The chunkserver checks that too.
-        if disk.store_count > 1 and not (host.awaits_restore or _awaits_start(host)):
-            host.cluster.enable_feature(GUARDS.name)
         verb = "Taking back the store on" if disk.taken_back else "Formatting"
         host.note(f"{verb} {disk.path} for {disk.service}.")
         others = [other for other in host.record.disks if other.number != disk.number]
@@ -46,18 +41,6 @@ def set_up_chunkserver(host: Host, disk: DiskRecord, disk_class: str) -> None:
         return any(s.store_id == store_id and s.state == "up" for s in host.cluster.chunkservers())
 
     host.start(disk.service, is_up)
-
-
-def _awaits_start(host: Host) -> bool:
-    """Whether the only metaserver that could be asked is one that the user has yet to start."""
-    own = listen_addresses(host.record.address, METASERVER_PORTS)["grpc_listen"]
-    if host.services.uses_systemd or list(host.cluster.metaservers) != [own]:
-        return False
-    try:
-        check_ports(host.record.address, METASERVER_PORTS.values())
-    except ConflictError:
-        return False
-    return True
 
 
 def _write_files(host: Host, disk: DiskRecord, store: Path, disk_class: str) -> None:

@@ -15,7 +15,6 @@ from pathlib import Path
 from curve_py.client.chunkservers.stops import end_turn, request_stop
 from curve_py.client.core.calls import run
 from curve_py.errors import ConflictError, InvalidError
-from curve_py.features import GUARDS
 from curve_py.host import own_disks
 from curve_py.host.disks import directory_bytes
 from curve_py.host.host import WAIT_SECONDS, Host
@@ -50,7 +49,6 @@ def grow_disk(host: Host, disk: DiskRecord, size_bytes: int | None) -> Growth:
     if to_bytes < had_bytes + _STEP_BYTES_MIN:
         run(host.cluster.client, end_turn(_holder(host, disk)))  # of an interrupted command
         return Growth(disk.service, had_bytes, had_bytes)
-    host.cluster.enable_feature(GUARDS.name)
     with _standing_by(host, disk):
         host.note(f"Growing the store of {disk.service} to {format_size(to_bytes)}.")
         if disk.kind == "disk":

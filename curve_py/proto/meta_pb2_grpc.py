@@ -715,7 +715,7 @@ class MetaServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def EnableFeature(self, request, context):
-        """Enables a feature and all earlier ones, which rules out a downgrade. CONFLICT: a server is too old or down.
+        """Completes an upgrade, which rules out a downgrade. CONFLICT: a server is too old or down.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1343,7 +1343,7 @@ class MetaServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def CreateMirror(self, request, context):
-        """Mirrors (mirror.proto). They need the feature `guards`.
+        """Mirrors (mirror.proto).
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -22,7 +22,7 @@ from curve_py.service.channel import AsyncSignedChannel
 from curve_py.service.connection_options import OWN_CONNECTION
 from curve_py.service.rpc_errors import from_rpc_error
 from curve_py.types import PROTOCOL_VERSION
-from metaserver.domain.cluster import has_pruning
+from metaserver.domain.old_formats import stores_are_at_floor
 from metaserver.domain.ports import (
     ChangeOutcome,
     CheckOutcome,
@@ -108,18 +108,11 @@ class GrpcChunkserverGateway:
         request.store_id, request.topology_version = store_id, version
         await self._call(address, "SetPeers", request, _CALL_SECONDS)
 
-    async def supported_features(self, address: str, store_id: bytes) -> int:
-        request = pb.GetStoreStatusRequest()
-        answer = await self._call(address, "GetStoreStatus", request, _FORM_SECONDS, store_id)
-        if answer.store_id != store_id:
-            raise UnreachableError(f"{address} serves another store.")
-        return int(answer.report.features.supported)
-
     async def enable_features(self, address: str, store_id: bytes, features: int) -> None:
         request = pb.EnableFeaturesRequest(store_id=store_id, features=features)
         answer = await self._call(address, "EnableFeatures", request, _FORM_SECONDS)
         if features & ~answer.enabled:
-            raise UnreachableError(f"{address} has not enabled the cluster's features.")
+            raise UnreachableError(f"{address} has not taken on the cluster's formats.")
 
     async def _prepare_for_replicas(self, address: str, store_id: bytes) -> None:
         """Otherwise an older program could open the store later, and skip entries of its logs."""
@@ -178,7 +171,7 @@ class GrpcChunkserverGateway:
     async def delete_volume(
         self, address: str, store_id: bytes, volume_id: int, copyset_ids: list[int]
     ) -> CopysetOutcome:
-        if has_pruning(self._state()):
+        if stores_are_at_floor(self._state()):
             return await self._delete_ids(
                 address, store_id, pb.ID_STEP_RETIRE, [volume_id], copyset_ids
             )
@@ -190,7 +183,7 @@ class GrpcChunkserverGateway:
     async def delete_volumes(
         self, address: str, store_id: bytes, volume_ids: list[int], copyset_ids: list[int]
     ) -> CopysetOutcome:
-        if has_pruning(self._state()):
+        if stores_are_at_floor(self._state()):
             return await self._delete_ids(
                 address, store_id, pb.ID_STEP_SWEEP, volume_ids, copyset_ids
             )

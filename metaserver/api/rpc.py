@@ -126,7 +126,7 @@ class Calls:
 
     def _remote_of(self, target: BackupTarget, *, fixed_key: bool = False) -> Remote:
         """With `fixed_key`, the target's key stays, whichever a named repository has later."""
-        owner, rate = acting_owner(self._state), target.bytes_per_second
+        owner, rate = acting_owner(), target.bytes_per_second
         remote = Remote(target.url, "", rate, target.recipient, target.keep, owner)
         if not is_name(target.url):
             if self._state.log_version >= LOG_0_6 and not (fixed_key or target.recipient):
@@ -143,8 +143,8 @@ class Calls:
             raise ConflictError(message, "Leave the key out.")
         return replace(remote, recipient="") if found.recipient else remote
 
-    async def _schedules_of(self, messages: Sequence[SnapshotSchedule]) -> tuple[Schedule, ...]:
-        found = tuple(
+    def _schedules_of(self, messages: Sequence[SnapshotSchedule]) -> tuple[Schedule, ...]:
+        return tuple(
             Schedule(
                 each.name or format_duration(each.every_seconds),
                 each.every_seconds,
@@ -153,6 +153,3 @@ class Calls:
             )
             for each in messages
         )
-        if any(schedule.backup for schedule in found):
-            await self._meta.features.require_loading()
-        return found

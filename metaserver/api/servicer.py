@@ -20,6 +20,7 @@ from metaserver.api.rpc import RPCS, check_call
 from metaserver.domain.key_scope import valid_key
 from metaserver.domain.results import RefusedError
 from metaserver.service.acting_key import acting_key, own_request_id
+from metaserver.service.cluster_version import check_program
 from metaserver.service.metaserver import error_of
 from metaserver.service.replicator import Replicator
 
@@ -40,6 +41,8 @@ class Servicer:
     def _unary(self, method: str, handler: Handler) -> Handler:
         async def serve(request: Any, context: Any) -> Any:
             check_header(request.header)
+            if isinstance(version := getattr(request, "version", None), str):
+                check_program(version)
             asker = None if RPCS[method].unsigned else caller.get()
             if asker and (name := key_name(asker, request)):
                 caller.set(replace(asker, key=name))

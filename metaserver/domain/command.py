@@ -93,6 +93,7 @@ def handles(
 def declarations() -> Mapping[type, Declaration]:
     """Of all commands. No list names them, so none can be missing when the log is replayed."""
     importlib.import_module("metaserver.domain.cluster")
+    importlib.import_module("metaserver.domain.old_formats")
     for module in feature_modules("commands"):
         for inner in pkgutil.iter_modules(getattr(module, "__path__", ())):
             importlib.import_module(f"{module.__name__}.{inner.name}")

@@ -1,4 +1,4 @@
-"""The versions of the log, and the version that a command needs (docs/formats/metaserver-log.md).
+"""The cluster's versions, and the version that a command needs (docs/formats/metaserver-log.md).
 
 A metaserver stops at a command or a field that it does not know. Each one that is newer than
 release 0.1.0 therefore declares its version with `since`. Pure, any thread.
@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 
 # The newest version that each release reads. No release stops between them.
 LOG_0_1, LOG_0_2, LOG_0_3, LOG_0_4, LOG_0_5, LOG_0_6 = 1, 9, 10, 11, 12, 13
+FLOOR = LOG_0_5  # that of the previous release; only commands and `domain` know older ones
 NEWEST = LOG_0_6
 
 _Class = TypeVar("_Class", bound=type)

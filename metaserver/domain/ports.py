@@ -315,10 +315,6 @@ class ChunkserverGateway(Protocol):
         self, address: str, store_id: bytes, version: int, peers: list[tuple[bytes, str]]
     ) -> None: ...
 
-    async def supported_features(self, address: str, store_id: bytes) -> int:
-        """The mask of the program that serves the store now."""
-        ...
-
     async def enable_features(self, address: str, store_id: bytes, features: int) -> None:
         """Answered once they are durable in the store."""
         ...

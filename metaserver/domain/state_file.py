@@ -17,7 +17,6 @@ from typing import Any
 
 import msgspec
 
-from curve_py.qos import NO_LIMITS
 from curve_py.service.incarnation import Incarnation
 from metaserver.domain.codec import (
     MALFORMED,
@@ -28,9 +27,10 @@ from metaserver.domain.codec import (
     to_tagged,
 )
 from metaserver.domain.log_version import LOG_0_2, LOG_0_6, NEWEST
+from metaserver.domain.old_formats import OLD_HEADER_VERSIONS, is_newer_than_0_1
 from metaserver.domain.state import Counters, MetaState, Remembered
 from metaserver.features.access.records import EndedToken, JoinTokenRecord, KeyRecord
-from metaserver.features.attachments.records import NODE_CHARACTERS_MAX_FORMERLY, Node
+from metaserver.features.attachments.records import Node
 from metaserver.features.chunkservers.records import Chunkserver, Silence, StoreMark
 from metaserver.features.events.records import Event
 from metaserver.features.gateways.records import Export, Gateway
@@ -38,10 +38,8 @@ from metaserver.features.members.records import Agreement, Cluster, Roster
 from metaserver.features.mirrors.records import Mirror
 from metaserver.features.policies.records import Policy
 from metaserver.features.pools.records import (
-    NO_SETTINGS,
     Copyset,
     DeletedPool,
-    Growth,
     Pool,
     VolumeIds,
 )
@@ -54,9 +52,8 @@ from metaserver.features.transfers.records import ClaimTokens, DamagedBackup, Tr
 from metaserver.features.volumes.records import Deletion, Volume
 
 FORMAT = "curve-metaserver-snapshot"
-# From log version 13 on, the header states that version, so an older metaserver stops at it. Below
-# that it states 1. Versions 2 to 4 stood for new records and fields, which speak for themselves.
-VERSIONS_READ = (1, 2, 3, 4, *range(LOG_0_6, NEWEST + 1))
+# From the cluster version 13 on, the header states it, so an older metaserver stops there.
+VERSIONS_READ = (*OLD_HEADER_VERSIONS, *range(LOG_0_6, NEWEST + 1))
 SLICE_RECORDS = 256
 _SLICE_BYTES = 32 * 1024
 _set_field = object.__setattr__
@@ -212,7 +209,7 @@ class Restorer:
         put = self._putter(self._kind)
         for record in records:
             put(record)
-        if self._state.log_version < LOG_0_2 and any(map(_is_newer_than_0_1, records)):
+        if self._state.log_version < LOG_0_2 and any(map(is_newer_than_0_1, records)):
             self._state.raise_log_version(LOG_0_2)
         self._count += len(records)
 
@@ -270,22 +267,6 @@ class Restorer:
         if parent := volumes.get(layer.parent_id):
             _set_field(layer, "parent_id", parent.volume_id)
         self._state.lineage.put(layer)
-
-
-def _is_newer_than_0_1(record: Any) -> bool:
-    """Release 0.2.0 wrote snapshots that show their log version only through such records."""
-    match record:
-        case Volume():
-            return record.qos != NO_LIMITS or record.trashed is not None
-        case Pool():
-            is_grown = bool(record.original_count) or record.growth is not Growth.UNSTATED
-            return is_grown or record.settings != NO_SETTINGS
-        case Chunkserver():
-            return bool(record.disk_class or record.maintenance_until_ms)
-        case Node():
-            return max(len(record.node_id), len(record.zone)) > NODE_CHARACTERS_MAX_FORMERLY
-    new = (Event, Agreement, Share, Gateway, Export, DeletedPool, Roster, Restoration, KeyRecord)
-    return isinstance(record, new)
 
 
 def restore(pieces: Iterable[bytes], into: MetaState | None = None) -> MetaState:

@@ -107,8 +107,8 @@ from metaserver.features.trash.rpc import TrashCalls
 from metaserver.features.volumes.deletions import Deletions
 from metaserver.features.volumes.pruning import Pruning
 from metaserver.features.volumes.rpc import VolumeCalls
-from metaserver.service.agreements import Features
 from metaserver.service.clocks import Clocks
+from metaserver.service.cluster_version import ClusterVersion
 from metaserver.service.health import Health
 from metaserver.service.metaserver import Metaserver
 from metaserver.service.replicator import Duty, Replicator
@@ -176,22 +176,21 @@ def assemble(
     reopen: Callable[[bool], None],
 ) -> Parts:
     """Everything above the node, not yet running."""
-    ask_log_versions = partial(log_version.ask_members, listed.members, credential)
-    replicator = Replicator(node, listed.address_of, ask_log_versions)
+    replicator = Replicator(node, listed.address_of)
     health = Health(settings.gone_after_seconds, replicator.watches.notify_news)
     marks = StoreMarks(replicator, health, partial(fence_users, replicator, spares_waiting=True))
     gateway = GrpcSurveyGateway(
         credential, lambda: replicator.state, marks.mark_of, health.process_of
     )
-    features, failover_seconds = (
-        Features(replicator, health, gateway),
-        settings.gateway_failover_seconds,
-    )
+    ask_versions = partial(log_version.ask_members, listed.members, credential)
+    version = ClusterVersion(replicator, health, gateway, ask_versions)
+    replicator.prepare = version.reach_floor
+    failover_seconds = settings.gateway_failover_seconds
     meta = Metaserver(
         replicator,
         health,
         gateway,
-        features,
+        version,
         settings.cluster_id,
         settings.cluster_name,
         failover_seconds,
@@ -237,7 +236,7 @@ def assemble(
         meta.found_cluster,  # first, because it empties `health`
         clocks.run,
         *membership.all(),
-        *features.all(),
+        version.keep_stores_raised,
         meta.instances.forget_old,
         *basic_duties(replicator, gateway, health),
         Silences(replicator, health).note,

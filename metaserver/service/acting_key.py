@@ -7,7 +7,6 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Any
 
-from metaserver.domain.cluster import has_guards
 from metaserver.domain.command import Command, declarations
 from metaserver.domain.events import Entry, Recorded, Signed
 from metaserver.domain.key_scope import in_pool, transfer_in_pool
@@ -26,10 +25,8 @@ def with_key(command: Command[object], entry: Command[object] | Recorded) -> Ent
     return Signed(key.name, key.created_at_ms, entry) if key and is_asked else entry
 
 
-def acting_owner(state: MetaState) -> Owner | None:
-    """The owner of the backups that are ordered now; None while the log cannot record one."""
-    if not has_guards(state):
-        return None
+def acting_owner() -> Owner:
+    """The owner of the backups that are ordered now."""
     return key.as_owner if (key := acting_key.get()) else Owner()
 
 

@@ -30,8 +30,7 @@ _log = logging.getLogger(__name__)
 
 async def record_change(replicator: Replicator, text: Text) -> None:
     """The change has happened, so an event that cannot be committed only goes into the log."""
-    if replicator.state.events.is_recording:
-        await _write(replicator.record, event_of(text, caller.get()))
+    await _write(replicator.record, event_of(text, caller.get()))
 
 
 async def _write(record: Callable[[Event], Awaitable[None]], event: Event) -> None:

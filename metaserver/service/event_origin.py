@@ -12,7 +12,6 @@ from curve_py.types import EventKind
 from metaserver.domain.command import Command, declarations
 from metaserver.domain.event_texts import Text
 from metaserver.domain.events import Recorded
-from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.state import MetaState
 from metaserver.features.events.records import TEXT_CHARACTERS_MAX, Event
 
@@ -37,14 +36,14 @@ def with_event(
 
 
 def classified(state: MetaState, event: Event) -> Event:
-    """Marks the call of a service as routine, once all metaservers can read that mark."""
+    """Marks the call of a service as routine."""
     key = state.keys.get(event.key)
     is_service = (
         event.action == "key.enrol"
         or _SERVICE.search(event.actor)
         or (key and key.role in _SERVICE_ROLES)
     )
-    return replace(event, routine=True) if is_service and state.log_version >= LOG_0_4 else event
+    return replace(event, routine=True) if is_service else event
 
 
 def event_of(text: Text, asker: Caller | None = None) -> Event:

@@ -19,7 +19,6 @@ from curve_py.proto import common_pb2 as pb
 from curve_py.proto.health_pb2 import CrashLoop
 from curve_py.proto.meta_pb2 import ServiceCopy
 from curve_py.service.instance import INSTANCE_FILE, Service, boot_id
-from metaserver.domain.log_version import LOG_0_4
 from metaserver.service.health import DOWN_AFTER_SECONDS, GONE_AFTER_SECONDS
 from metaserver.service.listening import Listening
 from metaserver.service.passes import every
@@ -130,7 +129,7 @@ class Instances:
             now,
             instance.hostname,
             instance.crash_count,
-            instance.log_version or LOG_0_4,  # no earlier release states it, or reads more
+            instance.log_version,
             instance.exit_error[:_ERROR_CHARACTERS_MAX],
         )
         claims.rivals = {

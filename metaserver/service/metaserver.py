@@ -21,15 +21,15 @@ from curve_py.errors import (
 )
 from curve_py.supervisor import wait_for
 from curve_py.types import new_uuid, uuid_text
-from metaserver.domain.cluster import FOUNDING_REQUEST_ID, VERSION_MAX, InitCluster
+from metaserver.domain.cluster import VERSION_MAX, InitCluster
 from metaserver.domain.command import Command, Outcome
 from metaserver.domain.ports import ChunkserverGateway
 from metaserver.domain.results import Postponed, Reason, Refusal
 from metaserver.domain.state import not_found
 from metaserver.features.members.records import Cluster
 from metaserver.features.volumes.records import Volume
-from metaserver.service.agreements import Features
 from metaserver.service.clock_skews import ClockSkews
+from metaserver.service.cluster_version import ClusterVersion
 from metaserver.service.health import DOWN_AFTER_SECONDS, Health
 from metaserver.service.instances import Instances
 from metaserver.service.map_watches import MapWatches
@@ -67,14 +67,14 @@ class Metaserver:
         replicator: Replicator,
         health: Health,
         gateway: ChunkserverGateway,
-        features: Features,
+        version: ClusterVersion,
         cluster_id: bytes,
         cluster_name: str,
         gateway_failover_seconds: float = DOWN_AFTER_SECONDS,
     ) -> None:
         self.replicator = replicator
         self.health = health
-        self.features = features
+        self.version = version
         self.clock_skews = ClockSkews()
         self.instances = Instances(
             gateway_failover_seconds, lambda: len(replicator.state.nodes), health.listening
@@ -91,9 +91,7 @@ class Metaserver:
         self.health.reset(removed, state.silences.values())
         if state.cluster is None:
             cluster_id = self.configured_cluster_id or new_uuid()
-            await self.change(
-                InitCluster(cluster_id, self._cluster_name, clock.now_ms(), FOUNDING_REQUEST_ID)
-            )
+            await self.change(InitCluster(cluster_id, self._cluster_name, clock.now_ms()))
 
     def require_cluster(self, cluster_id: bytes) -> Cluster:
         """Raises unless `cluster_id` is this cluster's."""

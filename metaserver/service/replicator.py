@@ -14,7 +14,7 @@ import asyncio
 import logging
 import math
 import os
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import asdict
 from typing import cast
 
@@ -40,7 +40,7 @@ from metaserver.domain import machine
 from metaserver.domain.codec import CodecError, encode_command
 from metaserver.domain.command import Command, Outcome
 from metaserver.domain.events import Entry, Recorded
-from metaserver.domain.log_version import NEWEST, version_of
+from metaserver.domain.log_version import FLOOR, NEWEST, version_of
 from metaserver.domain.ports import (
     COMMAND_BYTES_MAX,
     DAMAGE_REMEDY,
@@ -84,12 +84,6 @@ _HAND_OVER_AGAIN_SECONDS = 10.0
 _AWAITS_RESTORE = "The metaservers wait for `curve metadata restore`."
 
 Duty = Callable[[], Awaitable[None]]
-# Returns the newest log version that each metaserver reads, by address; None: it does not answer.
-AskLogVersions = Callable[[], Awaitable[dict[str, int | None]]]
-
-
-async def _ask_nobody() -> dict[str, int | None]:
-    return {}
 
 
 class Replicator:
@@ -98,13 +92,7 @@ class Replicator:
     `run` drives it; everything else is called from handlers on the same loop.
     """
 
-    def __init__(
-        self,
-        node: RaftNode,
-        leader_addresses: dict[bytes, str],
-        ask_log_versions: AskLogVersions = _ask_nobody,
-    ) -> None:
-        self.ask_log_versions = ask_log_versions
+    def __init__(self, node: RaftNode, leader_addresses: dict[bytes, str]) -> None:
         self.state = MetaState()
         self.watches = Watches()
         self.applied_index = 0
@@ -113,6 +101,9 @@ class Replicator:
         self.snapshot_failure = ""  # why the last one could not be written, "" if it was
         self.disk_fault: Callable[[], DiskFault | None] = lambda: None
         self.duties: Sequence[Duty] = ()
+        # A new leader repeats this until it succeeds, and serves only then.
+        self.prepare: Duty | None = None
+        self._unprepared: ConflictError | None = None
         # If set, an empty state is to be restored and not founded. It is called once that is done.
         self.on_restored: Callable[[], None] | None = None
         self._awaits_restore = False
@@ -186,6 +177,8 @@ class Replicator:
             raise UnavailableError("This metaserver is shutting down.")
         if self.awaits_restore:
             raise UnavailableError(_AWAITS_RESTORE, "Run it, as docs/guides/recovery.md describes.")
+        if self._unprepared:
+            raise UnavailableError(self._unprepared.message, self._unprepared.remedy)
         if self._leader_term:
             raise UnavailableError("This metaserver has just been elected and is catching up.")
         address = self.leader_address()
@@ -208,26 +201,12 @@ class Replicator:
             if self._leader_term != term or isinstance(await self._propose(command), Refusal):
                 raise NotLeaderError("Another restore has overtaken this one.")
 
-    async def check_readers(self, version: int, leaving: Collection[str] = ()) -> None:
-        """Raises ConflictError unless every metaserver reads this version of the log.
-
-        Only the first entry of a version needs an answer from each. A metaserver whose address is
-        in `leaving` need not answer.
-        """
-        if version <= self.state.log_version:
-            return
-        for address, newest in (await self.ask_log_versions()).items():
-            if address not in leaving if newest is None else newest < version:
-                raise ConflictError(
-                    f"This change needs a recent version on all metaservers, and {address} is "
-                    "older or does not answer.",
-                    "Upgrade, start or replace that metaserver, and try again. If two are lost, "
-                    "change `members` in the files (docs/guides/by-files.md).",
-                )
-        self.require_leader()
+    async def prepare_with(self, command: Command[object]) -> None:
+        """Commits a command of `prepare`. Raises CurveError."""
+        await self._propose(command)
 
     async def submit(
-        self, command: Command[Outcome], reason: str = "", leaving: Collection[str] = ()
+        self, command: Command[Outcome], reason: str = "", *, may_raise_version: bool = False
     ) -> Outcome | Refusal | Postponed:
         """Commits `command` with its event, and returns what came of it. `reason` explains a
         decision of the leader in that event. Raises CurveError.
@@ -239,8 +218,12 @@ class Replicator:
                 "Start them with their current disks, or restore the metadata "
                 "(docs/guides/recovery.md, Reverted metadata).",
             )
-        if self.state.log_version < NEWEST:
-            await self.check_readers(version_of(command), leaving)
+        version = max(self.state.log_version, FLOOR)
+        if version < NEWEST and version_of(command) > version and not may_raise_version:
+            raise ConflictError(
+                "The cluster cannot do this before its upgrade is complete.",
+                "Complete it, as docs/guides/upgrading.md describes.",
+            )
         if command.request_id and command.request_id in self.state.remembered:
             # This changes nothing: the command is answered from memory.
             result = machine.execute(self.state, command)
@@ -251,9 +234,7 @@ class Replicator:
         return cast("Outcome | Refusal | Postponed", result)
 
     async def record(self, event: Event) -> None:
-        """Commits an event that belongs to no command. The caller makes sure that all metaservers
-        can read the first one. Raises CurveError.
-        """
+        """Commits an event that belongs to no command. Raises CurveError."""
         self.require_leader()
         await self._propose(Recorded(classified(self.state, event)))
 
@@ -449,6 +430,7 @@ class Replicator:
     async def _step_down(self) -> None:
         self._leader_term = 0
         self._serving = self._awaits_restore = False
+        self._unprepared = None
         for proposal in self._proposals.values():
             self._fail(proposal)
         for read in self._reads.values():
@@ -471,11 +453,22 @@ class Replicator:
                 await asyncio.sleep(_LEAD_RETRY_SECONDS)
         self._awaits_restore = self.is_to_be_restored
         await self.watches.servers_until(lambda: not self.awaits_restore)
-        self._serving = True
+        await supervisor.keep_up(self._prepare)
+        if not self._leader_term:  # it has stepped down meanwhile
+            return
+        self._serving, self._unprepared = True, None
         self.watches.notify_all()
         async with asyncio.TaskGroup() as group:
             for duty in self.duties:
                 group.create_task(supervisor.keep_up(duty))
+
+    async def _prepare(self) -> None:
+        try:
+            if self.prepare:
+                await self.prepare()
+        except ConflictError as error:
+            self._unprepared = error
+            raise
 
     # --- Snapshots ------------------------------------------------------------------------------
 

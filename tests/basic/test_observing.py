@@ -70,10 +70,10 @@ def test_a_new_cluster_has_all_features_without_being_asked(cluster):
             seconds=TEST_SECONDS,
         )
         eventually(lambda: "pruning" in connected.status().features_enabled, seconds=TEST_SECONDS)
-    assert (
-        "\nfeature    layers (snapshots and clones): on\n"
-        in cluster.run("status", json=False).stdout
-    )
+    for verb in ("status", "health", "events", "chunkserver list --wide", "--help"):
+        assert "feature" not in cluster.run(*verb.split(), json=False).stdout.replace(
+            str(cluster.directory), ""
+        )
     listed = cluster.curve("chunkserver", "list")["chunkservers"]
     shown = [(each["version"], each["features_enabled"]) for each in listed]
     assert shown == [(VERSION, ["layers", "loading", "guards", "pruning"])] * 3

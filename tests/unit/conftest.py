@@ -10,11 +10,14 @@ from typing import Any
 
 import pytest
 from harness.clients.shell import Shell
-from harness.models.metaserver_cluster import SECRET, Cluster
+from harness.models.metaserver_cluster import CLUSTER, SECRET, Cluster
 from harness.models.native import FakeStore, Group, made_group
 from harness.paths import TESTS
 from harness.virtual.loop import VirtualLoop
 from harness.virtual.simulation import simulation
+
+from metaserver.domain.cluster import InitCluster
+from metaserver.domain.codec import encode_command
 
 
 def _is_virtual(item):
@@ -40,9 +43,9 @@ def group() -> Iterator[Group]:
 
 
 @pytest.fixture
-def as_released(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Release 0.1.0 has founded the cluster, so its log version does not rise by itself."""
-    monkeypatch.setattr("metaserver.service.metaserver.FOUNDING_REQUEST_ID", b"")
+def as_released(group: Group) -> None:
+    """Release 0.1.0 has founded the cluster, so its leader raises it only to the floor."""
+    group.log.append((0, encode_command(InitCluster(CLUSTER, "curve", 1))))
 
 
 @pytest.fixture

@@ -6,9 +6,8 @@ from curve_py.cli.chunkserver.names import Names
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import PoolFilter, find_pool
-from curve_py.client import ChunkserverInfo, Cluster
+from curve_py.client import Cluster
 from curve_py.discovery.directory import ClusterDirectory
-from curve_py.features import FEATURES
 from curve_py.sizes import format_size
 
 
@@ -39,7 +38,6 @@ def run(
             "#capacity",
             "#leads",
             "+version",
-            "+features",
             "+io path",
             "+class",
         ),
@@ -56,7 +54,6 @@ def run(
                 format_size(c.capacity_bytes),
                 f"{c.leader_count} of {c.replica_count}",
                 c.version or "-",
-                _features(c),
                 c.io_path or "-",
                 c.disk_class or "-",
             )
@@ -64,11 +61,3 @@ def run(
         ],
         empty="No chunkserver has registered yet.",
     )
-
-
-def _features(chunkserver: ChunkserverInfo) -> str:
-    if not chunkserver.version:
-        return "-"
-    if any(feature.name not in chunkserver.features_supported for feature in FEATURES):
-        return "needs upgrade"
-    return ", ".join(chunkserver.features_enabled) or "none on"

@@ -9,7 +9,6 @@ from dataclasses import asdict
 from typing import Any
 
 from curve_py.cli.chunkserver.names import Names
-from curve_py.cli.cluster.feature_lines import feature_lines
 from curve_py.cli.cluster.reported import reported_chunkserver, reported_metaservers
 from curve_py.cli.cluster.verdict import finding_lines, health_fields
 from curve_py.cli.options import AnyDirOption, JsonOption, WideOption
@@ -77,7 +76,6 @@ def run(
     status = cluster_status(survey.status)
     pools = [pool_info(message) for message in survey.status.pools]
     services, names = _services(directory, survey), Names(directory)
-    features = feature_states(survey)
     output.table(
         {
             "directory": str(directory.path),
@@ -100,7 +98,7 @@ def run(
             "copysets_sharing_server": sum(pool.copysets_sharing_server for pool in pools),
             "copysets_sharing_zone": sum(pool.copysets_sharing_zone for pool in pools),
             "recovery": asdict(status.recovery),
-            "features": [asdict(feature) for feature in features],
+            "features": [asdict(feature) for feature in feature_states(survey)],
             **health_fields(report, names),
         },
         _COLUMNS,
@@ -120,7 +118,6 @@ def run(
             f"{status.attachment_count} attachments",
             *_share_lines(survey.shares),
             *_gateway_lines(survey.gateways),
-            *feature_lines(features, names),
             f"health     {report.health}",
             *finding_lines(report.findings, names),
         )

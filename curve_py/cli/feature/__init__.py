@@ -1,1 +1,1 @@
-"""curve feature: storage formats that all servers must agree to."""
+"""curve feature: the completion of an upgrade. Only the upgrade guide names it."""

@@ -14,9 +14,7 @@ from curve_py.features import NEWEST_LOG
 
 
 def run(
-    name: Annotated[
-        str | None, typer.Argument(help="Only this feature and the earlier ones. Default: all.")
-    ] = None,
+    name: Annotated[str | None, typer.Argument(help="Only wait until this feature is on.")] = None,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -27,9 +25,8 @@ def run(
         enabled = cluster.status().features_enabled
         if Step.RAISE_DATA_TLS in cluster.security().status().steps:
             output.note("TLS for data is being turned on. Follow it with: curve security status")
-    lacked = "them" if name not in (None, NEWEST_LOG) else "them, or the newest format of the log"
-    output.result(
-        {"enabled": enabled},
-        f"These features are on: {', '.join(enabled)}.",
-        f"There is no way back now to a release that lacks {lacked}.",
-    )
+    if name in (None, NEWEST_LOG):
+        said = "The upgrade is complete. There is no way back now to the previous release."
+    else:
+        said = f"These features are on: {', '.join(enabled)}."
+    output.result({"enabled": enabled}, said)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import asdict
 
 from curve_py.cli.chunkserver.names import Names
-from curve_py.cli.cluster.feature_lines import feature_lines
+from curve_py.cli.feature.lines import feature_lines
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster

@@ -3,7 +3,7 @@
 from dataclasses import asdict
 
 from curve_py.cli.chunkserver.names import Names
-from curve_py.cli.cluster.feature_lines import feature_lines
+from curve_py.cli.feature.lines import feature_lines
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.showing import named

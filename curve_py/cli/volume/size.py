@@ -13,7 +13,7 @@ from curve_py.sizes import (
 from curve_py.types import SECTOR_BYTES
 
 HEADER_LINE = "That includes 16 MiB for the LUKS2 header."
-_NOT_EXACT = "To keep such a size, upgrade the volume's users and run: curve feature enable pruning"
+_NOT_EXACT = "To keep such a size, upgrade the cluster and the volume's users."
 
 
 def rounding_lines(

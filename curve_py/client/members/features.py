@@ -8,7 +8,7 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.features import FeatureState, feature_states
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
 
-_ENABLE_SECONDS = 120.0  # every store writes a checkpoint for each feature
+_ENABLE_SECONDS = 120.0  # every store may have to write a checkpoint
 
 
 def list_features() -> Operation[list[FeatureState]]:

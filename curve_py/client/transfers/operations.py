@@ -129,8 +129,7 @@ def _warn_if_padded(request: meta_pb2.LoadVolumeRequest, volume: VolumeInfo) -> 
     could_be_kept = is_exact_size(asked_bytes) and volume.sector_bytes == SMALL_SECTOR_BYTES
     if could_be_kept and volume.size_bytes != asked_bytes:
         _log.warning(
-            "Volume '%s' has %d bytes instead of %d. To keep such a size, upgrade the cluster and "
-            "run: curve feature enable pruning",
+            "Volume '%s' has %d bytes instead of %d. To keep such a size, upgrade the cluster.",
             volume.name,
             volume.size_bytes,
             asked_bytes,

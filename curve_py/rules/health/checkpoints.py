@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from curve_py.features import PRUNING
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Draft
-from curve_py.rules.health.remedies import Action, Advice, do, if_decided, investigate, run, step
+from curve_py.rules.health.remedies import Action, Advice, do, if_decided, investigate, step
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import about, disk_growth, store_id
 
@@ -26,16 +25,13 @@ def checkpoint_findings(survey: Survey) -> Iterator[Draft]:
                 "has used up its space for records of volumes and snapshots, so its copysets "
                 "refuse first attaches, snapshots and clones"
             )
-            yield about(store, "checkpoint_full", predicate, *_remedies(store, survey))
+            yield about(store, "checkpoint_full", predicate, *_remedies(store))
         elif percent >= NEARLY_FULL_PERCENT:
             predicate = f"has used {percent} % of its space for records of volumes and snapshots"
-            yield about(store, "checkpoint_nearly_full", predicate, *_remedies(store, survey))
+            yield about(store, "checkpoint_nearly_full", predicate, *_remedies(store))
 
 
-def _remedies(store: pb.Chunkserver, survey: Survey) -> Iterator[Advice]:
-    if not survey.status.features_enabled & PRUNING.bit:
-        enable = run("feature enable", note="which drops the records of deleted ones")
-        yield if_decided("all servers are upgraded and you will not downgrade", enable)
+def _remedies(store: pb.Chunkserver) -> Iterator[Advice]:
     if store.usage.record_bytes_max < _RECORD_BYTES_MAX:
         yield do(investigate("enlarge its disk"), disk_growth(store))
     delete = step(Action.DELETE_DATA, "(snapshots or whole volumes)", store_id(store))

@@ -277,7 +277,7 @@ CODES: dict[str, tuple[Severity, str]] = {
         "A store is smaller than its device or its settings allow. This is a notice.",
     ),
     "not_strict": (Severity.OK, "The cluster is open. This is a notice, and not a finding."),
-    "feature_off": (Severity.OK, "An upgraded cluster can enable a new feature. A notice."),
+    "feature_off": (Severity.OK, "An upgrade can be completed. A notice."),
 }
 
 

@@ -68,6 +68,4 @@ def _closing(name: str, gap: MirrorGap) -> Advice:
     if gap.kind == "name":
         rename = run("volume rename", gap.volume, gap.free_name)
         return if_decided(f"this cluster's own '{gap.volume}' can have another name", rename)
-    if gap.kind == "feature":
-        return if_decided("the cluster need not go back to 0.3.0", run("feature enable"))
     return do(investigate(gap.remedy, name))

@@ -157,8 +157,6 @@ def _blocked(pool: pb.Pool, blocked: pb.LossSummary.BlockedCopysets, survey: Sur
     if full:
         growth = (replace(disk_growth(each), subject=store_id(each)) for each in full)
         remedies.append(if_decided("the full store's disk has room or was enlarged", *growth))
-    if blocked.needs_feature:
-        remedies.append(if_decided("no downgrade is planned", run("feature enable")))
     if blocked.needs_order:
         note = "it loses no write and ends no attachment if `curve copyset recover` names no volume"
         recovery = run("copyset recover --accept-loss", note=note)

@@ -16,7 +16,6 @@ from curve_py.chart import by_place
 from curve_py.errors import NotFoundError, UnauthenticatedError
 from curve_py.proto.keys_pb2 import KeyInfo
 from metaserver.api.rpc import Calls
-from metaserver.domain.cluster import log_awaits_enable
 from metaserver.domain.log_version import LOG_0_6
 from metaserver.domain.state import MetaState
 from metaserver.features.access.commands import RevokeJoinToken, StoreJoinToken
@@ -27,8 +26,8 @@ class JoinTokens(Calls):
     """Every coroutine raises CurveError."""
 
     async def store(self, token_id: str, secret: bytes) -> None:
-        """A token alone must not rule out a downgrade, so it does not raise the log's version."""
-        if self._state.log_version >= LOG_0_6 or not log_awaits_enable(self._state):
+        """Until an upgrade is complete, a token works without a record."""
+        if self._state.log_version >= LOG_0_6:
             expiry_ms, digest = 1000 * int(token_id.partition(".")[0]), _digest(secret)
             name, maker = token_name(token_id), maker_of(token_id)
             token = JoinTokenRecord(name, maker, digest, clock.now_ms(), expiry_ms)

@@ -26,8 +26,6 @@ from metaserver.api import copies
 from metaserver.api.conditions import without_pool
 from metaserver.api.convert import request_id_of, seconds_left
 from metaserver.api.rpc import ALL, CLUSTER_ADMINS, SERVERS, VIEWERS, Calls, rpc, to
-from metaserver.domain.cluster import log_awaits_enable
-from metaserver.domain.event_texts import Text
 from metaserver.domain.log_version import LOG_0_6
 from metaserver.features.access.commands import CreateKey, EndToken, RevokeKey, need_key
 from metaserver.features.access.join_tokens import JoinTokens
@@ -37,7 +35,6 @@ from metaserver.features.backups.commands.owners import orphans
 from metaserver.features.backups.rpc import orders_message
 from metaserver.features.events.records import Event
 from metaserver.service.acting_key import acting_key, acting_owner
-from metaserver.service.event_origin import event_of
 
 _PAGE_MAX = 1000
 
@@ -62,8 +59,6 @@ class KeyCalls(Calls):
             raise ConflictError(
                 "The cluster does not use keys yet.", "`curve key create` prepares it for them."
             )
-        if not self._state.events.is_recording:
-            await self._replicator.record(event_of(Text("events.start"), caller.get()))
         role, public_keys = Role(request.role), (request.public_key,)
         key = KeyRecord(
             request.name, role, public_keys, clock.now_ms(), request.pool, request.subject
@@ -96,7 +91,7 @@ class KeyCalls(Calls):
             return token
         if not self._uses_keys():
             need_key(self._state, request.name)
-        heir = acting_owner(self._state) if request.adopt else None
+        heir = acting_owner() if request.adopt else None
         if heir and heir.key and heir.key == request.name:
             raise InvalidError("A key cannot adopt its own backups.", "Revoke it with another key.")
         command = RevokeKey(request_id, clock.now_ms(), request.name, request.forget, heir)
@@ -120,11 +115,10 @@ class KeyCalls(Calls):
     async def EndToken(self, request: pb.EndTokenRequest, _: Any) -> Empty:
         if len(request.digest) != hashlib.sha256().digest_size:
             raise InvalidError("A token is named by its SHA-256 digest.")
-        state = await self._replicator.read_barrier()
-        if state.log_version < LOG_0_6 and log_awaits_enable(state):
+        if (await self._replicator.read_barrier()).log_version < LOG_0_6:
             raise ConflictError(
                 "The cluster cannot end a token before its upgrade is complete.",
-                "Run `curve feature enable`, or revoke the token's key.",
+                "Complete it (docs/guides/upgrading.md), or revoke the token's key.",
             )
         token = EndedToken(request.digest, request.expires_at_ms)
         await self._meta.change(EndToken(token, clock.now_ms()))
@@ -133,9 +127,8 @@ class KeyCalls(Calls):
     @rpc(SERVERS)
     async def RecordRefusal(self, request: pb.RecordRefusalRequest, _: Any) -> Empty:
         self._replicator.require_leader()
-        if self._state.events.is_recording:
-            told = {f.name: getattr(request.event, f.name) for f in request.event.DESCRIPTOR.fields}
-            await self._replicator.record(replace(Event(**told), kind=EventKind.REFUSAL))
+        told = {f.name: getattr(request.event, f.name) for f in request.event.DESCRIPTOR.fields}
+        await self._replicator.record(replace(Event(**told), kind=EventKind.REFUSAL))
         return Empty()
 
     def _uses_keys(self) -> bool:

@@ -20,8 +20,8 @@ from curve_py.access.keyring import Keyring, Step
 from curve_py.errors import BusyError, ConflictError, CurveError
 from curve_py.proto.access_pb2 import KeyringState
 from curve_py.types import new_uuid
-from metaserver.domain.cluster import RequireFeatures
 from metaserver.domain.event_texts import Text
+from metaserver.domain.old_formats import RequireFeatures
 from metaserver.service.event_origin import event_of
 from metaserver.service.health import Health
 from metaserver.service.passes import Pace, every, repeat
@@ -184,13 +184,12 @@ class Security:
 
     async def _take_step(self, keyring: Keyring) -> None:
         async with self._changing:
-            state = await self._replicator.read_barrier()
+            await self._replicator.read_barrier()
             if self._credential.keyring() is not keyring:
                 return
             await asyncio.to_thread(self._credential.update, steps.advance(keyring))
-        if state.events.is_recording:
-            text = Text("security.step", "", keyring.steps[0].value, "All servers were ready.")
-            await self._replicator.record(event_of(text))
+        text = Text("security.step", "", keyring.steps[0].value, "All servers were ready.")
+        await self._replicator.record(event_of(text))
 
     async def _ask_metaservers(self, keyring: Keyring) -> tuple[list[str], set[str]]:
         """Returns the obstacles, and the clients that are connected without TLS."""

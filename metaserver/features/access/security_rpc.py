@@ -46,8 +46,6 @@ class SecurityCalls(Calls):
             request.new_secret,
             _authority_of(request) if request.new_authority else None,
         )
-        # This agreement keeps out servers of version 0.1.0, which know neither tickets nor TLS.
-        await self._meta.features.require_layers()
         # If the call times out, the keyring may be written all the same, and needs its event.
         await asyncio.shield(self._change(request, goal))
         return self._status()

@@ -37,7 +37,7 @@ from metaserver.api.rpc import (
 )
 from metaserver.domain import key_scope, mirrors
 from metaserver.domain.key_scope import check_writer, forbid, holds
-from metaserver.domain.log_version import LOG_0_4, LOG_0_6
+from metaserver.domain.log_version import LOG_0_6
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME, VOLUME_ID
 from metaserver.features.access.records import KeyRecord
@@ -178,17 +178,13 @@ class AttachmentCalls(Calls):
             gateway=request.gateway,
             gateway_generation=request.gateway_generation if request.gateway else 0,
             migrate=request.migrate and not request.continues_attachment_id,
-            knows_exact_size=request.knows_exact_size and self._state.log_version >= LOG_0_4,
+            knows_exact_size=request.knows_exact_size,
         )
         _check_place(request)
-        if self._state.log_version >= LOG_0_4:
-            host, zone = place_of(self._state, request)
-            command = replace(command, host=host, zone=zone)
-        if command.migrate:
-            if command.mode is not AttachMode.EXCLUSIVE or command.gateway:
-                raise InvalidError("Only an exclusive attachment can migrate.")
-            await self._volume_of(request)  # a mistyped name must not begin the agreement
-            await self._meta.features.require_guards()
+        host, zone = place_of(self._state, request)
+        command = replace(command, host=host, zone=zone)
+        if command.migrate and (command.mode is not AttachMode.EXCLUSIVE or command.gateway):
+            raise InvalidError("Only an exclusive attachment can migrate.")
         has_other_rule = command.migrate or command.continues or command.gateway or command.node_id
         if request.HasField("steal") and not (request.steal or has_other_rule):
             await end_predecessors(self._meta, command, request.ended_attachment_ids)

@@ -1,8 +1,7 @@
 """What the cluster knows about backups in repositories: damage, restores, and its own claims.
 
 Invariant: while one metaserver leads, it never admits both the deletion and a restore of a backup.
-Without the feature `guards`, only the leader's memory has the damage, and the token of a claim is
-not random. Thread: the asyncio loop.
+Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -16,13 +15,11 @@ from typing import NamedTuple
 from curve_py import clock
 from curve_py.errors import ConflictError
 from curve_py.service.incarnation import Incarnation
-from metaserver.domain.cluster import has_guards
 from metaserver.domain.snapshot_index import By
 from metaserver.features.backups.commands.notes import (
     ForgetBackup,
     NoteBackupDamage,
     RenewBackupClaim,
-    update_damaged,
 )
 from metaserver.features.transfers.records import DamagedBackup
 from metaserver.service.acting_key import is_visible
@@ -47,7 +44,6 @@ class BackupNotes:
     def __init__(self, replicator: Replicator, incarnation: Incarnation) -> None:
         self._replicator = replicator
         self._from_file = incarnation
-        self._unlogged: dict[str, DamagedBackup] = {}
         self._deleting: dict[tuple[str, str], float] = {}  # until when, by URL and backup
         self._starting: list[Restore] = []  # their commands may not be applied yet
 
@@ -55,7 +51,7 @@ class BackupNotes:
 
     def damaged(self) -> dict[str, DamagedBackup]:
         """By VOLUME@ID."""
-        return self._unlogged | self._replicator.state.damaged_backups
+        return self._replicator.state.damaged_backups
 
     def shown(self) -> list[DamagedBackup]:
         """The damaged backups about which `curve health` warns."""
@@ -69,10 +65,9 @@ class BackupNotes:
         """A repeated report is committed once a day."""
         state = self._replicator.state
         known = self.damaged()
-        stored = state.damaged_backups if has_guards(state) else self._unlogged
 
         def is_news(each: DamagedBackup) -> bool:
-            old = stored.get(each.backup)
+            old = known.get(each.backup)
             if old is None or each.reported_at_ms > old.reported_at_ms + _DAY_MS:
                 return True
             return each != replace(old, reported_at_ms=each.reported_at_ms)
@@ -81,10 +76,8 @@ class BackupNotes:
             tuple(filter(is_news, damaged)),
             tuple(b for b in intact if b in known and is_visible(state, known[b].volume_id)),
         )
-        if has_guards(state) and (command.damaged or command.intact):
+        if command.damaged or command.intact:
             await self._replicator.submit(command)
-            command = NoteBackupDamage((), (*command.intact, *(e.backup for e in damaged)))
-        update_damaged(self._unlogged, command)
 
     # --- Restores and deletions -----------------------------------------------------------------
 
@@ -156,8 +149,6 @@ class BackupNotes:
         record = state.claim_tokens.get(volume_id)
         known = [each for each in record.tokens if each.startswith(f"{fixed}-")] if record else []
         own = [each for each in (fixed, *known) if each in found]
-        if not has_guards(state):
-            return fixed, own
         prefix = f"{fixed}-{place}-"
         token = prefix + secrets.token_hex(8)
         # The newest token stays in any case, because a second worker may be about to write it.

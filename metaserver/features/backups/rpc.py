@@ -75,8 +75,6 @@ class BackupCalls(Calls):
         request_id = request_id_of(request.header)
         check_reference(request.name, request.snapshot_id)
         remote = replace(self._remote_of(request.target), keep=0)
-        await self._meta.get_volume(request.name, request.snapshot_id)
-        await self._meta.features.require_loading()
         return await self._transfers.change(
             CreateBackup(
                 request_id, clock.now_ms(), request.name, request.snapshot_id, remote, request.full
@@ -91,9 +89,7 @@ class BackupCalls(Calls):
         command = AdoptBackups(
             request_id, owner, request.volume_name, request.key, request.metadata, request.unowned
         )
-        # A mistyped name must not begin the agreement.
         selected = [] if request_id in state.remembered else adoptable(state, command)
-        await self._meta.features.require_guards()
         await self._meta.change(command)
         adopted = (replace(each, remote=replace(each.remote, owner=owner)) for each in selected)
         return orders_message(state, ((each, owner.key) for each in adopted))
@@ -107,7 +103,6 @@ class BackupCalls(Calls):
         if request.HasField("schedule"):
             remote = self._remote_of(request.schedule.target)
             schedule = Schedule("metadata", request.schedule.every_seconds, 1, backup=remote)
-            await self._meta.features.require_loading()
             state = await self._replicator.read_barrier()
             known = state.metadata_schedule
             schedule = completed(state, known, schedule, no_encryption=request.no_encryption)

@@ -1,8 +1,4 @@
-"""Records the disk classes that chunkservers report.
-
-A class in the log rules out a downgrade to release 0.1.0, so an upgrade alone must not write one.
-Until then, only the leader knows the classes, from heartbeats. Thread: the asyncio loop.
-"""
+"""Records the disk classes that chunkservers report. Thread: the asyncio loop."""
 
 from __future__ import annotations
 
@@ -11,7 +7,6 @@ from collections.abc import Iterable
 
 from curve_py.errors import InvalidError
 from metaserver.domain.limits import check_disk_class
-from metaserver.domain.log_version import declared_version
 from metaserver.features.chunkservers.commands.lives import SetDiskClass
 from metaserver.service.metaserver import Metaserver
 
@@ -25,8 +20,7 @@ async def hear_disk_class(meta: Metaserver, store_id: bytes, disk_class: str) ->
         if complaint := check_disk_class(disk_class):
             raise InvalidError(complaint)
         reported[store_id] = disk_class
-    is_readable = replicator.state.log_version >= declared_version(SetDiskClass)
-    if is_readable and not replicator.is_reverted:
+    if not replicator.is_reverted:
         await record_disk_classes(meta, [store_id])
 
 

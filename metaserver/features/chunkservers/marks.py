@@ -13,7 +13,6 @@ from collections.abc import Awaitable, Callable, Set
 from curve_py.errors import ConflictError
 from curve_py.proto import common_pb2
 from curve_py.proto.meta_pb2 import HeartbeatRequest
-from metaserver.domain.cluster import has_guards
 from metaserver.features.chunkservers.commands.lives import NoteMarks
 from metaserver.features.chunkservers.records import StoreMark
 from metaserver.service.health import Health
@@ -64,12 +63,11 @@ class StoreMarks:
                 replica.role = common_pb2.REPLICA_ROLE_CANDIDATE
 
     async def commit(self) -> None:
-        if has_guards(self._replicator.state):
-            self._uncommitted.clear()  # another leader has heard newer ones
+        self._uncommitted.clear()  # another leader has heard newer ones
 
         async def one_pass() -> None:
             marks = [StoreMark(*each) for each in self._uncommitted.items()][:_MARKS_AT_ONCE]
-            if not marks or not has_guards(self._replicator.state):
+            if not marks:
                 return
             await self._replicator.submit(NoteMarks(tuple(marks)))
             for each in marks:

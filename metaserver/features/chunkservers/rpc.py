@@ -96,9 +96,6 @@ class ChunkserverCalls(Calls):
         self._meta.require_cluster(request.cluster_id)
         await self._replicator.hear_witness(request.metadata_progress)
         self._foreign_stores.check(self._state, offered, request.copyset_ids)
-        self._meta.features.check_program(
-            request.data_address, request.version, request.features.supported
-        )
         chunkserver = await self._register(offered)
         await hear_disk_class(self._meta, request.store_id, request.disk_class)
         if request.reverted:

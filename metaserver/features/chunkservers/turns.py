@@ -48,8 +48,8 @@ async def begin_turn(
     replicator: Replicator, holder: str, addresses: Set[str], resting: Set[bytes]
 ) -> None:
     """Also renews the holder's turn, or moves it on to other servers. Raises CurveError."""
-    if replicator.is_reverted or not replicator.state.events.is_recording:
-        return  # the log takes no change, or must stay readable for release 0.1.0
+    if replicator.is_reverted:
+        return  # the log takes no change
     turn = present_turn(replicator.state)
     if turn.addresses != addresses or turn.until_ms - clock.now_ms() < _TURN_MS / 2:
         await _set_maintenance(replicator, turn.resting, 0, holder)

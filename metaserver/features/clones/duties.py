@@ -78,12 +78,10 @@ class Clones:
     async def clone(self, command: CloneVolume, seconds: float) -> Volume:
         """Returns the clone once it can be attached. Raises CurveError."""
         deadline = clock.monotonic() + seconds
-        await self._meta.features.require_layers()
+        await self._meta.version.require_stores()
         source = self._state.find_volume(command.source_name, command.source_id)
         if source is None or command.pool_name == self._state.pools[source.pool_id].name:
             command = replace(command, pool_name="")
-        if command.pool_name:
-            await self._meta.features.require_loading()
         if source is not None and source.is_plain:
             clone = await self._clone_volume(command, source.volume_id, deadline)
         else:
@@ -111,7 +109,7 @@ class Clones:
     async def load(self, command: LoadVolume, seconds: float) -> Volume:
         """Returns the volume once it can be attached. Raises CurveError."""
         deadline = clock.monotonic() + seconds
-        await self._meta.features.require_loading()
+        await self._meta.version.require_stores()
         return await self._branched(await self._meta.change(command), deadline)
 
     async def _branched(self, begun: Volume, deadline: float) -> Volume:

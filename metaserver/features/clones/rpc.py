@@ -7,16 +7,14 @@ from typing import Any
 
 from curve_py import clock
 from curve_py.errors import InvalidError
-from curve_py.features import GUARDS
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
-from curve_py.sizes import is_exact_size
-from curve_py.types import URL_CHARACTERS_MAX
+from curve_py.sizes import is_exact_size, parse_device_sector
+from curve_py.types import SECTOR_BYTES, URL_CHARACTERS_MAX
 from metaserver.adapters.sealing import seal
 from metaserver.api.conditions import names_repository, safe_remotes
 from metaserver.api.convert import any_content_of, check_reference, request_id_of, seconds_left
 from metaserver.api.rpc import PROVISIONERS, Calls, rpc, to
-from metaserver.domain.cluster import automatic_features, has_layers
 from metaserver.domain.repositories import need_repository, resolved
 from metaserver.domain.touches import NEW_VOLUME_INSIDE, SNAPSHOT, VOLUME
 from metaserver.domain.volume_sizes import asked_size
@@ -31,7 +29,7 @@ from metaserver.features.transfers.records import Content, Remote
 from metaserver.features.transfers.room import check_fits
 from metaserver.features.volumes.commands.labelling import check_first_labels
 from metaserver.features.volumes.records import facts_of
-from metaserver.features.volumes.rpc import create_volume_command, usable_sector_bytes
+from metaserver.features.volumes.rpc import create_volume_command
 from metaserver.service.acting_key import acting_key, own_pool
 from metaserver.service.metaserver import DEFAULT_POOL
 
@@ -54,15 +52,13 @@ class CloneCalls(Calls):
             name=request.name,
             size_bytes=request.size_bytes,
             labels=tuple(sorted(request.labels.items())),
-            schedules=await self._schedules_of(request.schedules),
+            schedules=self._schedules_of(request.schedules),
             pool_name=request.pool_name,
         )
         if is_exact_size(request.exact_size_bytes):
             source = await self._meta.get_volume(request.source_name, request.source_id)
             size_bytes = asked_size(self._state, request, source.sector_bytes)
             command = replace(command, size_bytes=size_bytes)
-        if not has_layers(self._state):  # a mistyped name must not begin the agreement
-            await self._meta.get_volume(request.source_name, request.source_id)
         clone = await self._clones.clone(command, seconds_left(context))
         return self._volume_message(clone)
 
@@ -71,7 +67,7 @@ class CloneCalls(Calls):
         self, request: pb.RollbackVolumeRequest, context: Any
     ) -> meta_pb2.Volume:
         request_id = request_id_of(request.header)
-        await check_named(self._replicator, request.name, request.snapshot_id)
+        check_named(request.name, request.snapshot_id)
         state = self._state
         snapshot = state.find_volume(request.name, request.snapshot_id)
         if snapshot and snapshot.snapshot and request_id not in state.remembered:
@@ -85,12 +81,7 @@ class CloneCalls(Calls):
     async def FlattenVolume(self, request: pb.FlattenVolumeRequest, _: Any) -> meta_pb2.Volume:
         check_reference(request.name, request.volume_id)
         request_id = request_id_of(request.header)
-        if has_layers(self._state):
-            command = FlattenVolume(request_id, request.name, request.volume_id)
-            volume = await self._meta.change(command)
-        else:
-            volume = await self._meta.get_volume(request.name, request.volume_id)
-        return self._volume_message(volume)
+        return await self._change_volume(FlattenVolume(request_id, request.name, request.volume_id))
 
     @rpc(to(*PROVISIONERS, when=safe_remotes), NEW_VOLUME_INSIDE)
     async def LoadVolume(
@@ -104,9 +95,7 @@ class CloneCalls(Calls):
         pool = state.pool_of_name(wanted.pool_name or own_pool() or DEFAULT_POOL)
         if pool and request.data_bytes and not state.find_volume(wanted.name, 0):
             check_fits(state, self._meta.health, pool, request.data_bytes)
-        # What an import detects by itself must not rule out the downgrade of an upgraded cluster.
-        may_detect = (state.agreement.required | automatic_features(state)) & GUARDS.bit
-        asked_bytes = wanted.sector_bytes or (source.sector_bytes if may_detect else 0)
+        asked_bytes = wanted.sector_bytes or source.sector_bytes or SECTOR_BYTES
         remote = Remote(source.url, seal(self._credential, source.secrets), source.bytes_per_second)
         if names_repository(source):
             state = await self._replicator.read_barrier()
@@ -118,8 +107,8 @@ class CloneCalls(Calls):
                 create_volume_command(request.volume, b""),
                 size_bytes=asked_size(state, wanted, asked_bytes),
                 content=any_content_of(request.content),
-                sector_bytes=await usable_sector_bytes(self._meta, asked_bytes),
-                schedules=await self._schedules_of(request.volume.schedules),
+                sector_bytes=parse_device_sector(asked_bytes),
+                schedules=self._schedules_of(request.volume.schedules),
             ),
             remote,
             Content(source.format, source.version, source.size_bytes, source.local),

@@ -1,7 +1,6 @@
-"""Starts the recording of events, and records what happens without a command.
+"""Records what happens without a command.
 
-That is the election of this leader, and each change of a chunkserver's state. Version 0.1.0 cannot
-read events, so they start by themselves only in a cluster that cannot go back to it anyway.
+That is the election of this leader, and each change of a chunkserver's state.
 Thread: the asyncio loop.
 """
 
@@ -11,7 +10,6 @@ from curve_py.disk_faults import describe_fault
 from curve_py.types import EventKind
 from metaserver.domain.event_texts import Text, store_names
 from metaserver.domain.health_view import StoreState
-from metaserver.domain.log_version import LOG_0_2
 from metaserver.service.event_origin import event_of
 from metaserver.service.health import Health
 from metaserver.service.passes import every
@@ -30,7 +28,6 @@ class Observer:
 
     async def run(self) -> None:
         replicator = self._replicator
-        await replicator.watches.servers_until(lambda: replicator.state.log_version >= LOG_0_2)
         await replicator.record(event_of(Text("metaserver.lead", replicator.leader_address())))
         earlier = self._last_actions()
         recorded: dict[bytes, str] = {}

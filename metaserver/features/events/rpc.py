@@ -8,14 +8,9 @@ from typing import Any
 from curve_py.errors import InvalidError
 from curve_py.proto import event_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
-from curve_py.service.callers import caller
 from curve_py.types import EVENTS_PAGE_MAX, EventKind
 from metaserver.api.conditions import without_pool
 from metaserver.api.rpc import CLUSTER_ADMINS, VIEWERS, Calls, rpc, to
-from metaserver.domain.event_texts import Text
-from metaserver.domain.events import Recorded
-from metaserver.domain.log_version import declared_version
-from metaserver.service.event_origin import event_of
 
 _PAGE_DEFAULT = 100
 _EVENTS_PER_SLICE = 500
@@ -28,7 +23,7 @@ class EventCalls(Calls):
         table = (await self._replicator.read_barrier()).events
         limit = min(request.limit or _PAGE_DEFAULT, EVENTS_PAGE_MAX)
         search = request.search.casefold()
-        answer = pb.EventList(recording=table.is_recording)
+        answer = pb.EventList(recording=True)
         for number, event in enumerate(table.newest_first(kind), 1):
             if number % _EVENTS_PER_SLICE == 0:
                 await asyncio.sleep(0)
@@ -43,9 +38,8 @@ class EventCalls(Calls):
 
     @rpc(CLUSTER_ADMINS)
     async def StartEvents(self, request: pb.StartEventsRequest, _: Any) -> Empty:
-        if not (await self._replicator.read_barrier()).events.is_recording:
-            await self._replicator.check_readers(declared_version(Recorded))
-            await self._replicator.record(event_of(Text("events.start"), caller.get()))
+        """A leader records events by itself."""
+        self._replicator.require_leader()
         return Empty()
 
 

@@ -68,14 +68,8 @@ class Membership:
             await self._commit(survey.roster, survey.group.members, members)
         return set(survey.views)
 
-    async def move(
-        self, hosts: Mapping[str, str], require: Callable[[], Awaitable[None]]
-    ) -> set[bytes]:
-        """Commits the new addresses of those that answer there. Returns as `find_up` does.
-
-        `require` is awaited first if files may still have an old address, which a metaserver of
-        release 0.2.0 would prefer.
-        """
+    async def move(self, hosts: Mapping[str, str]) -> set[bytes]:
+        """Commits the new addresses of those that answer there. Returns as `find_up` does."""
         survey = await self._survey()
         before = survey.group.members
         wanted = [rules.moved(member, hosts) for member in before]
@@ -86,7 +80,6 @@ class Membership:
         logged = survey.roster.members if survey.roster else ()
         left = [m for m in (*before, *logged) if m not in after and rules.moved(m, hosts) in after]
         if left:
-            await require()
             await self._commit(survey.roster, before, after, left)
         return {*survey.views, *arrived}
 
@@ -110,14 +103,12 @@ class Membership:
         left: Sequence[Member] = (),
     ) -> None:
         roster = rules.next_roster(known, before, after, clock.now_ms(), left)
-        staying = rules.staying_ids(after)
-        leaving = [member.grpc_address for member in before if member.node_id not in staying]
         command = SetRoster(roster, known.version if known else 0)
         if self._replicator.awaits_restore:
             await self._replicator.seed([command])
             is_done = self._replicator.state.roster == roster
         else:
-            is_done = await self._replicator.submit(command, leaving=leaving) == Done(changed=True)
+            is_done = await self._replicator.submit(command) == Done(changed=True)
         if not is_done:
             raise BusyError("The list of metaservers has changed meanwhile.", "Try again.")
         self._listed.adopt(roster)

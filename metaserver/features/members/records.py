@@ -1,12 +1,12 @@
-"""The records of the cluster itself: its identity, its features and its metaservers."""
+"""The records of the cluster itself: its identity, its version and its metaservers."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from curve_py.features import PRUNING, RELEASE_OF_LOG_11, stated_log_version
-from metaserver.domain.log_version import LOG_0_5
+from curve_py.features import GUARDS, PRUNING
+from metaserver.domain.log_version import LOG_0_3, LOG_0_4, LOG_0_5
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,20 +18,23 @@ class Cluster:
 
 @dataclass(frozen=True, slots=True)
 class Agreement:
-    """The features of the cluster, as masks (curve_py/features.py)."""
+    """The cluster's version, and the stores' formats as masks (curve_py/features.py).
+
+    The last two fields only stop old metaservers, and follow from the version.
+    """
 
     required: int = 0  # of every server; the stores are enabling them, or have done so
     enabled: int = 0  # by every store that has replicas, so they may be used
-    log_version: int = 0  # of the log, if above that of release 0.2.0, which stops at this field
+    log_version: int = 0  # the cluster's, if above that of release 0.2.0, which stops at this field
     release: str = ""  # set from log version 11 on, because release 0.3.0 stops at this field
     past_0_4: bool = False  # likewise from log version 12 on, for release 0.4.0
-    completed: int = 0  # the log version of the last upgrade that was completed, from 13 on
 
     def __post_init__(self) -> None:
-        version = max(self.log_version, stated_log_version(self.required))
+        implied = LOG_0_4 if self.required & PRUNING else LOG_0_3 if self.required & GUARDS else 0
+        version = max(self.log_version, implied)
         object.__setattr__(self, "log_version", version)
-        if version >= PRUNING.log_version:
-            object.__setattr__(self, "release", RELEASE_OF_LOG_11)
+        if version >= LOG_0_4:
+            object.__setattr__(self, "release", "0.4")
         object.__setattr__(self, "past_0_4", version >= LOG_0_5)
 
 

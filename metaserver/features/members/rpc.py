@@ -1,4 +1,4 @@
-"""The RPCs about the metaservers, and about the features that all servers agree on."""
+"""The RPCs about the metaservers, and the one that completes an upgrade."""
 
 from __future__ import annotations
 
@@ -9,16 +9,18 @@ from typing import Any
 from curve_py.addresses import is_loopback, parse_address
 from curve_py.discovery.host_layout import SERVER_PORTS
 from curve_py.errors import InvalidError
-from curve_py.features import FEATURES, NEWEST_LOG, feature_named, feature_names
+from curve_py.features import NEWEST_LOG, PURPOSES
 from curve_py.proto import membership_pb2 as pb
 from curve_py.proto import meta_pb2
 from curve_py.proto.common_pb2 import Empty
 from curve_py.service.reaching import connection_failures
+from curve_py.version import VERSION
 from curve_py.volume_map import check_numeric_address, split_address
 from metaserver.adapters import log_version
 from metaserver.api.rpc import ALL, CLUSTER_ADMINS, VIEWERS, Calls, rpc
-from metaserver.domain.cluster import CompleteUpgrade, log_awaits_enable
+from metaserver.domain.cluster import CompleteUpgrade
 from metaserver.domain.event_texts import Text
+from metaserver.domain.log_version import NEWEST
 from metaserver.domain.ports import NodeView, RaftNode
 from metaserver.features.members.commands import staying_ids
 from metaserver.features.members.duties import Membership
@@ -61,9 +63,7 @@ class MemberCalls(Calls):
         if hosts := dict(request.moved_hosts):
             for host in (*hosts, *hosts.values()):
                 check_numeric_address(parse_address(f"{host}:1"))
-            return self._list(
-                await self._membership.move(hosts, self._meta.features.require_guards)
-            )
+            return self._list(await self._membership.move(hosts))
         for node_id in filter(None, (request.add_id, request.remove_id)):
             if len(node_id) != 16 or not any(node_id):
                 raise InvalidError("A node id has 16 bytes, which are not all zero.")
@@ -124,19 +124,17 @@ class MemberCalls(Calls):
 
     @rpc(CLUSTER_ADMINS)
     async def EnableFeature(self, request: meta_pb2.EnableFeatureRequest, _: Any) -> Empty:
-        before = (await self._replicator.read_barrier()).agreement.enabled
-        is_all = not request.HasField("name") or request.name == NEWEST_LOG
-        feature = FEATURES[-1] if is_all else feature_named(request.name)
-        await self._meta.features.require(feature)
-        for name in feature_names(self._state.agreement.enabled & ~before):
-            await record_change(self._replicator, Text("feature.enable", name))
-        if is_all and self._state.agreement.completed < log_version.LOG_VERSION:
-            if log_awaits_enable(self._state):
-                await self._replicator.check_readers(log_version.LOG_VERSION)
-                await self._adopt_defaults()
-            await self._replicator.submit(CompleteUpgrade(log_version.LOG_VERSION))
-            version = f"log version {self._state.log_version}"
-            await record_change(self._replicator, Text("feature.enable", version))
+        """A name of a store's format only waits for the stores, which are raised anyway."""
+        name = request.name if request.HasField("name") else NEWEST_LOG
+        if name not in (*PURPOSES, NEWEST_LOG):
+            raise InvalidError(f"The metaservers know no feature {name!r:.40}.", "Give no name.")
+        state = await self._replicator.read_barrier()
+        await self._meta.version.require_stores()
+        if name == NEWEST_LOG and state.log_version < NEWEST:
+            await self._meta.version.require_metaservers()
+            await self._adopt_defaults()
+            await self._replicator.submit(CompleteUpgrade(NEWEST), may_raise_version=True)
+            await record_change(self._replicator, Text("upgrade.complete", VERSION))
         return Empty()
 
 

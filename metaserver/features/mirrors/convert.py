@@ -137,7 +137,7 @@ def work_message(state: MetaState, sightings: Sightings, mirror: Mirror) -> pb.M
         due_in_ms=0 if is_wanted else mirror.schedule.next_at_ms - now,
         now_ms=now,
         synced_at_ms=mirror.synced_at_ms,
-        follows=mirrors.follows_members(state),
+        follows=True,
         gaps=islice(_for_primary(sightings, mirror), _GAPS_MAX),
     )
 
@@ -228,9 +228,7 @@ def round_of(message: pb.MirrorRound) -> Round:
     return Round(checked_round_id(message.id), *facts)
 
 
-def part_of(state: MetaState, message: pb.MirrorVolume) -> RoundPart:
-    if not mirrors.follows_members(state):
-        return RoundPart(message.key)
+def part_of(message: pb.MirrorVolume) -> RoundPart:
     if complaint := check_name(message.name, "volume"):
         raise InvalidError(complaint)
     settings = _settings_of(message.settings) if message.HasField("settings") else None

@@ -10,7 +10,6 @@ from functools import cache, partial
 
 from curve_py import clock
 from metaserver.domain import mirrors
-from metaserver.domain.log_version import LOG_0_5
 from metaserver.domain.schedules import is_due
 from metaserver.domain.state import MetaState
 from metaserver.features.mirrors.commands.roles import SyncMirror
@@ -75,10 +74,10 @@ class MirrorUpkeep:
         for table in (self._versions, self._fills, self._suspects):
             for name in table.keys() - state.mirrors.keys():
                 del table[name]
-        if not (state.mirrors and mirrors.follows_members(state)):
+        if not state.mirrors:
             return on_change(pause_seconds=_PASS_SECONDS)
         fill = cache(partial(fill_of, state, self._health))
-        lost = with_lost_sectors(state, self._health) if state.log_version >= LOG_0_5 else set()
+        lost = with_lost_sectors(state, self._health)
         async for name in in_slices(state.mirrors, 20):
             if lost and (mirror := state.mirrors.get(name)):
                 await self._drop_unsendable_round(mirror, lost)

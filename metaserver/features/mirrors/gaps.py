@@ -13,15 +13,11 @@ from metaserver.features.mirrors.commands.members import spare_name
 from metaserver.features.mirrors.records import MemberSchedule, Mirror, MirrorRole, Round
 from metaserver.features.volumes.records import Volume
 
-_UPGRADE = "Upgrade both clusters with their workers, and run `curve feature enable` in each."
+_UPGRADE = "Upgrade both clusters with their workers (docs/guides/upgrading.md)."
 
 
 def own_gaps(state: MetaState, mirror: Mirror) -> Iterator[MirrorGap]:
     """Those that this cluster's state shows."""
-    if not mirrors.follows_members(state):
-        problem = "Renames, schedules and limits do not follow its volumes yet."
-        yield MirrorGap(kind="feature", problem=problem, remedy="Run `curve feature enable`.")
-        return
     present = mirrors.members(state, mirror.name)
     if mirror.role is MirrorRole.STANDBY and mirror.kept:
         yield from _of_standby(state, mirror, mirror.kept, present)
@@ -108,7 +104,7 @@ def applied_round(mirror: Mirror, found: MirrorSighting) -> Round | None:
 def peer_gaps(state: MetaState, mirror: Mirror, found: MirrorSighting) -> Iterator[MirrorGap]:
     """Those of a primary's standby."""
     applied = applied_round(mirror, found)
-    if not (mirror.is_sending and applied and mirrors.follows_members(state)):
+    if not (mirror.is_sending and applied):
         return
     if not found.peer_follows:
         problem = "The standby may lack renames, schedules and limits, because of an older version."

@@ -97,9 +97,6 @@ class MirrorCalls(MirrorCallsBase):
                 "An encrypted mirror needs both halves of its key.",
                 "Give the private key to the mirror or to its named repository: --key-file FILE",
             )
-        for each in volumes:  # a mistyped name must not begin the agreement
-            await self._meta.get_volume(each.name, each.volume_id)
-        await self._meta.features.require_guards()
         has_pool = volumes or request.name in self._state.mirrors
         command = roles.CreateMirror(
             request_id=request_id,

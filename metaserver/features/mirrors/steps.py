@@ -8,14 +8,12 @@ from typing import Any
 
 from curve_py import clock
 from curve_py.access.key import Role
-from curve_py.errors import InvalidError, UnsupportedError
+from curve_py.errors import InvalidError
 from curve_py.proto import mirror_pb2 as pb
-from curve_py.sizes import is_exact_size
 from curve_py.types import MIRROR_ROUNDS_MAX
 from metaserver.api.convert import seconds_left
 from metaserver.api.rpc import Calls, rpc, to
 from metaserver.domain import mirrors
-from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.mirrors import need_mirror, need_token
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.touches import MIRROR
@@ -122,7 +120,7 @@ class MirrorStepCalls(MirrorCallsBase):
         if len(line) > 2 * MIRROR_ROUNDS_MAX or any(len(k) > _TEXT_CHARACTERS_MAX for k in keys):
             raise InvalidError(f"The primary of mirror '{mirror.name}' exceeds the limits.")
         if line:
-            parts = tuple(convert.part_of(self._state, each) for each in begin.volumes)
+            parts = tuple(map(convert.part_of, begin.volumes))
             line[-1] = replace(line[-1], parts=parts)
         mirror = await self._meta.change(
             rounds.BeginRound(
@@ -131,11 +129,6 @@ class MirrorStepCalls(MirrorCallsBase):
         )
         known = mirrors.members(self._state, mirror.name)
         for described in begin.volumes:
-            if is_exact_size(described.size_bytes) and self._state.log_version < LOG_0_4:
-                raise UnsupportedError(
-                    f"The size of volume '{described.name}' is not a multiple of 4096 bytes.",
-                    "Run on the standby's cluster: curve feature enable pruning",
-                )
             for command in convert.preparations(mirror, known.get(described.key), described):
                 await self._meta.change(command)
         mirror = need_token(self._state, mirror.name, mirror.token)

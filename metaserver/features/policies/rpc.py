@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass
 from typing import Any
 
 from curve_py import clock
@@ -16,7 +16,7 @@ from metaserver.domain.policies import is_stopped
 from metaserver.domain.touches import POLICY, Touches
 from metaserver.features.backups.notes import BackupNotes
 from metaserver.features.mirrors.sightings import Sightings
-from metaserver.features.policies.changes import as_schedule, policy_deletions, wanted_policy
+from metaserver.features.policies.changes import policy_deletions, wanted_policy
 from metaserver.features.policies.commands.policies import (
     DeletePolicy,
     PausePolicy,
@@ -29,7 +29,7 @@ from metaserver.features.policies.protection import Protection
 from metaserver.features.policies.records import Policy
 from metaserver.features.policies.times import zone_name
 from metaserver.features.policies.troubles import find_suspects, survey
-from metaserver.features.snapshots.retention_changes import can_remember, refuse_deletions
+from metaserver.features.snapshots.retention_changes import refuse_deletions
 from metaserver.features.transfers.workers import Workers
 from metaserver.service.acting_key import own_pool
 from metaserver.service.passes import in_slices
@@ -52,13 +52,9 @@ class PolicyCalls(Calls):
             request.ClearField("exists")
         target = self._remote_of(request.backup) if request.HasField("backup") else None
         before, policy = state.policies.get(request.name), wanted_policy(state, request, target)
-        by_user = not request.managed_by  # the operator must not raise the version of the log
-        if not await can_remember(self._replicator, as_schedule(policy), may_raise=by_user):
-            policy = replace(policy, ended_backup=None, verify_every_seconds=0)
         if request.refuse_deletions:
             refuse_deletions(await policy_deletions(state, before, policy))
         if policy != before:
-            await self._meta.features.require_guards()
             await self._meta.change(SetPolicy(request_id, policy))
         await self._keeper.cover()
         answer = await self._message(need_policy(self._state, request.name))

@@ -16,11 +16,10 @@ from functools import partial
 from typing import Any
 
 from curve_py import clock
-from curve_py.errors import ConflictError, CurveError, InvalidError, NoPlacementError, NotFoundError
+from curve_py.errors import CurveError, InvalidError, NoPlacementError, NotFoundError
 from curve_py.types import COPYSETS_MAX
 from metaserver.domain.disks import count_disks, on_found_disks
 from metaserver.domain.health_view import StoreState
-from metaserver.domain.log_version import LOG_0_2, declared_version
 from metaserver.domain.placement import ImpossiblePlacementError, Placement, count_domains, place
 from metaserver.domain.ports import ChunkserverGateway, Genesis, UnreachableError
 from metaserver.domain.state import MetaState
@@ -36,7 +35,7 @@ from metaserver.features.pools.commands import (
     UpdatePool,
 )
 from metaserver.features.pools.growth import advised_count, growth_of, implied_growth, neighbours
-from metaserver.features.pools.locality import default_locality, require_locality
+from metaserver.features.pools.locality import default_locality
 from metaserver.features.pools.protection import check_replica_count
 from metaserver.features.pools.records import (
     NO_SETTINGS,
@@ -120,8 +119,6 @@ class Pools:
             placement = await self._place(
                 wanted.settings, count, wanted.replica_count, domain, Counter()
             )
-            if locality:
-                await require_locality(self._meta, locality)
             command = replace(
                 wanted,
                 failure_domain=placement.failure_domain,
@@ -129,20 +126,10 @@ class Pools:
                 placements=placement.copysets,
                 # The first pool takes the ids between those of the others.
                 volume_ids=VOLUME_IDS_AT_ONCE if state.pools else 0,
-                growth=await self._growth_to_state(growth, count),
-                locality=locality or await default_locality(self._meta, placement),
+                growth=Growth.UNSTATED if growth is implied_growth(count) else growth,
+                locality=locality or default_locality(state, placement),
             )
         return await self._meta.change(command)
-
-    async def _growth_to_state(self, growth: Growth, count: int) -> Growth:
-        """Creating a pool must work during an upgrade too. The answer shows what the pool got."""
-        if growth in (Growth.UNSTATED, implied_growth(count)):
-            return Growth.UNSTATED
-        try:
-            await self._replicator.check_readers(declared_version(CreatePool, "growth"))
-        except ConflictError:
-            return Growth.UNSTATED
-        return growth
 
     # --- Growth ---------------------------------------------------------------------------------
 
@@ -198,7 +185,6 @@ class Pools:
         """Grows each automatic pool once its advised count has been the same for a while, so that
         disks that are added together all get new copysets.
         """
-        began_ms = clock.now_ms()
         seen: dict[int, tuple[int, float]] = {}  # by pool: the advised count, and since when
         complaints: dict[int, str] = {}
 
@@ -207,7 +193,7 @@ class Pools:
             now = clock.monotonic()
             seen = {
                 pool_id: seen[pool_id] if seen.get(pool_id, (0, now))[0] == count else (count, now)
-                for pool_id, count in self._too_small(began_ms).items()
+                for pool_id, count in self._too_small().items()
             }
             for pool_id, (count, since) in seen.items():
                 if now - since < self._grow_after_seconds:
@@ -226,15 +212,10 @@ class Pools:
 
         await every(self._grow_after_seconds / _LOOKS_PER_DELAY, one_pass)
 
-    def _too_small(self, began_ms: int) -> dict[int, int]:
-        """The advised count of each automatic pool that has fewer copysets, by pool id.
-
-        An upgrade alone starts no growth, because growth rules out a downgrade of the metaservers.
-        """
+    def _too_small(self) -> dict[int, int]:
+        """The advised count of each automatic pool that has fewer copysets, by pool id."""
         state = self._replicator.state
         disks = list(state.chunkservers.values())
-        if state.log_version < LOG_0_2 and all(d.registered_at_ms < began_ms for d in disks):
-            return {}
         if any(disk.maintenance_until_ms for disk in disks):
             return {}
         if any(self._health.state_of(disk.store_id) is StoreState.UNKNOWN for disk in disks):

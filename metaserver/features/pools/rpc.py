@@ -27,7 +27,7 @@ from metaserver.features.pools.commands import CreatePool, DeletePool, UpdatePoo
 from metaserver.features.pools.duties import Pools
 from metaserver.features.pools.growth import advised_count, growth_of, neighbours
 from metaserver.features.pools.headroom import Headroom
-from metaserver.features.pools.locality import locality_of, require_locality
+from metaserver.features.pools.locality import locality_of
 from metaserver.features.pools.protection import (
     check_enough_replicas,
     check_no_risk,
@@ -137,7 +137,8 @@ class PoolCalls(Calls):
         if locality:
             state = await self._replicator.read_barrier()
             if _checked(state, command).locality is not locality:
-                await require_locality(self._meta, locality)
+                # An older leader of a copyset would not delay its fences for follower reads.
+                await self._meta.version.require_stores()
                 command = replace(command, locality=locality.value)
         pool = await self._meta.change(command)
         return self._pool_message(pool.pool_id)
@@ -162,7 +163,6 @@ class PoolCalls(Calls):
         ):
             self._meta.health.check_heard(disk.store_id for disk in state.disks_for(after))
             check_space(state, self._meta.health.live(), after)
-        await self._meta.features.require_guards()
         return changed
 
     async def _prepare(self, settings: PoolSettings) -> None:

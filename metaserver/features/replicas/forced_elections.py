@@ -16,7 +16,6 @@ from collections.abc import Mapping, Set
 
 from curve_py import clock
 from metaserver.domain.health_view import StoreState
-from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.ports import ChunkserverGateway, Survivor, UnreachableError, WriteOffStep
 from metaserver.domain.state import MetaState
 from metaserver.features.replicas.commands import KeepReplica
@@ -71,9 +70,7 @@ class ForcedElections:
                 found[store] = await self.order(copyset_id, store, WriteOffStep.HOLD)
             except UnreachableError as error:
                 silent = f"a survivor is to say how good its replica is, but: {error}"
-        must_choose = state.log_version >= LOG_0_4 and (
-            bool(contradicted) or record.keep in found or _have_forked(found)
-        )
+        must_choose = bool(contradicted) or record.keep in found or _have_forked(found)
         for store, survivor in found.items():
             is_final = survivor.term >= record.term if record.term else not must_choose
             if survivor.leads and is_final:
@@ -86,8 +83,6 @@ class ForcedElections:
         if record.lossless and _may_lose(evidence, record, found, starved, must_choose):
             return NEEDS_CONSENT
         try:
-            if starved and state.log_version < LOG_0_4:
-                return "its leader is to go on alone, which needs `curve feature enable`"
             if starved:
                 return await self._choose(record, found, starved if record.lossless else None)
             if record.term and members[0] in found:
@@ -104,18 +99,11 @@ class ForcedElections:
 
     async def _elect(self, record: WriteOff, found: Mapping[bytes, Survivor], alone: bool) -> str:
         able = {store: each for store, each in found.items() if not each.why}
-        # A chunkserver before version 0.4.0 states no term, and cannot lead alone.
-        are_new = all(each.term or not each.last_index for each in found.values())
         is_held = (
             alone and bool(able) and not self._may_abandon(record, found.keys() - {_best(able)})
         )
-        if (alone or not able) and are_new and self._state.log_version >= LOG_0_4 and not is_held:
+        if (alone or not able) and not is_held:
             return await self._choose(record, found)
-        if not able:
-            whys = "; ".join(sorted({each.why for each in found.values()}))
-            return (
-                f"{whys or 'nothing is left of it'}; to begin it anew, run `curve feature enable`"
-            )
         told = await self.order(record.copyset_id, _best(able), WriteOffStep.LEAD)
         return NEEDS_CONSENT if is_held else told.why or _ELECTING
 

@@ -14,7 +14,6 @@ from curve_py.types import uuid_text
 from metaserver.api.convert import request_id_of
 from metaserver.api.rpc import CLUSTER_ADMINS, Calls, rpc
 from metaserver.domain.health_view import StoreState
-from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.tables import Tables
 from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
 from metaserver.features.chunkservers.convert import chunkserver_message, count_assigned
@@ -97,10 +96,6 @@ class LossCalls(Calls):
     async def _begin(self, needed: Collection[int], keep: bytes) -> None:
         """A retry continues where the last try timed out."""
         state, evidence, lossless = self._state, self._evidence, self._lossless(needed)
-        if keep and state.log_version < LOG_0_4:
-            raise ConflictError(
-                "This cluster cannot choose a replica yet.", "Run: curve feature enable"
-            )
         kept = {each for each in needed if evidence.heard.report_of(keep, each)} - lossless
         if keep and needed and not kept and keep not in evidence.reverted:
             raise ConflictError(
@@ -141,13 +136,11 @@ class LossCalls(Calls):
         ]
 
     def _lossless(self, copyset_ids: Collection[int]) -> set[int]:
-        """An older log cannot record that an order is no consent, so there each one must be."""
         state, evidence = self._state, self._evidence
         return {
             each
             for each in copyset_ids
-            if state.log_version >= LOG_0_4
-            and (each not in state.write_offs or state.write_offs[each].lossless)
+            if (each not in state.write_offs or state.write_offs[each].lossless)
             and self._write_offs.waits.get(each) != NEEDS_CONSENT
             and evidence.can_go_on(state.copysets[each])
         }

@@ -12,8 +12,6 @@ import asyncio
 import logging
 from collections.abc import Collection, Iterable
 
-from curve_py.features import LAYERS
-from metaserver.domain.cluster import has_pruning
 from metaserver.domain.layer_ports import LayerGateway, LayerItem, LayerStep
 from metaserver.domain.ports import UnreachableError
 from metaserver.domain.reach import reached_copysets
@@ -41,8 +39,8 @@ class LostLayers:
     async def repair(self, leader: bytes, copyset_ids: Collection[int], seconds: float) -> set[int]:
         """Returns those of the copysets, all led by `leader`, that now agree with the state."""
         state = self._replicator.state
-        if not copyset_ids or not state.agreement.enabled & LAYERS.bit:
-            return set(copyset_ids)
+        if not copyset_ids:
+            return set()
         # Read before the copysets are asked, so that a newer snapshot cannot count as lost.
         branches, cuts = await self._expected(copyset_ids)
         store = state.chunkservers[leader]
@@ -99,10 +97,9 @@ class LostLayers:
             is_lost = serials.get(branch.volume_id, 0) < branch.serial
             if is_lost and not await self._repeat_branch(store, branch):
                 return False
-        state, known_ids = self._replicator.state, set(serials)
-        if has_pruning(state):  # no other copyset would tell a restore that such an id is deleted
-            contents = await self._gateway.describe_copyset(store, copyset_id)
-            known_ids.update(contents.fences, contents.enrolled)
+        # No other copyset would tell a restore that an id is deleted, because they prune.
+        contents = await self._gateway.describe_copyset(store, copyset_id)
+        state, known_ids = self._replicator.state, {*serials, *contents.fences, *contents.enrolled}
         first_id = state.restoration.first_volume_id if state.restoration else 0
         accounted_ids = range(first_id, state.counters.next_volume_id)
         for volume_id in sorted(known_ids):

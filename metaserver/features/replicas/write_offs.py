@@ -11,7 +11,6 @@ import asyncio
 import logging
 
 from metaserver.domain.fencing import in_parts
-from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.ports import ChunkserverGateway, UnreachableError, WriteOffStep
 from metaserver.domain.reach import fenced_copysets
 from metaserver.domain.state import MetaState
@@ -93,7 +92,7 @@ class WriteOffs:
         may_lack_replicas = any(each.is_removed for each in state.chunkservers.values()) or any(
             each.report.reverted_at_ms for each in heartbeats
         )
-        if state.log_version < LOG_0_4 or not may_lack_replicas:
+        if not may_lack_replicas:
             return set()
         evidence = Evidence.frozen(Tables.of(state), self._health)
         return await asyncio.to_thread(

@@ -20,7 +20,6 @@ from curve_py.errors import NoSpaceError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
 from curve_py.types import CLONES_END_AT
-from metaserver.domain.log_version import LOG_0_5
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.features.snapshots.chains import (
@@ -112,7 +111,7 @@ class ChainKeeper:
     def _to_flatten(self, volume: Volume, layer_count: int) -> list[Volume]:
         """The clones whose flattening frees up to so many layers, with those that have begun."""
         state = self._state
-        if chain_of(state, volume).inherited >= FLATTEN_AT and _can_flatten(state, volume):
+        if chain_of(state, volume).inherited >= FLATTEN_AT and volume.source_id:
             choices = [[volume]]
         else:
             choices = sorted(
@@ -184,10 +183,6 @@ class ChainKeeper:
                 self._near.discard(volume_id)
 
 
-def _can_flatten(state: MetaState, clone: Volume) -> bool:
-    return bool(clone.source_id) and (not clone.trashed or state.log_version >= LOG_0_5)
-
-
 def _awaits_discard(state: MetaState, volume_id: int) -> bool:
     """Whether the hidden snapshot of an earlier clone is about to be deleted."""
     return any(
@@ -212,7 +207,7 @@ def _holders(state: MetaState, volume: Volume) -> Iterator[list[Volume]]:
         clones = [state.volumes[i] for i in sorted(owners) if i in state.volumes]
         # A rollback also leaves a fork, whose branches belong to one volume.
         are_clones = len(clones) == len(others) and layer.volume_id not in owners
-        if are_clones and all(_can_flatten(state, each) for each in clones):
+        if are_clones and all(each.source_id for each in clones):
             yield clones
 
 

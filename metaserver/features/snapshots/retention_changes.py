@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 
 from curve_py.errors import ConflictError
 from curve_py.proto import transfer_pb2 as pb
-from metaserver.domain.log_version import LOG_0_5
 from metaserver.domain.repositories import backup_key
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
@@ -19,7 +18,6 @@ from metaserver.domain.transfers import remote_of
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.transfers.records import Remote
 from metaserver.features.volumes.records import Volume, facts_of
-from metaserver.service.replicator import Replicator
 
 
 def ended_backup(state: MetaState, known: Schedule | None) -> Remote | None:
@@ -27,19 +25,6 @@ def ended_backup(state: MetaState, known: Schedule | None) -> Remote | None:
     if known is None or (remote := remote_of(known)) is None:
         return known.ended_backup if known else None
     return replace(remote, secrets="", repository="", recipient=backup_key(state, remote))
-
-
-async def can_remember(replicator: Replicator, new: Schedule, *, may_raise: bool = True) -> bool:
-    """`ended_backup` raises the version of the log only if the defaults would lose something."""
-    if (ended := new.ended_backup) is None or replicator.state.log_version >= LOG_0_5:
-        return True
-    if not (may_raise and ended.keep > new.keep):
-        return False
-    try:
-        await replicator.check_readers(LOG_0_5, ())
-    except ConflictError:  # the command must go on working during an upgrade
-        return False
-    return True
 
 
 @dataclass
@@ -97,12 +82,6 @@ class Tally:
                 f"If {remote.place} has earlier backups of this schedule, the next run will keep "
                 f"only the newest {remote.keep} of each volume. That may concern "
                 f"{_counted(self._uncounted_volume_count, 'volume')}."
-            )
-        ended = None if new.backup or new.ended_backup else ended_backup(self._state, old)
-        if ended and ended.keep > new.keep:
-            sentences.append(
-                "The cluster cannot remember the settings of these backups yet. To continue them "
-                f"later, give --keep-backups {ended.keep}."
             )
         if not sentences:
             return None

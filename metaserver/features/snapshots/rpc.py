@@ -21,7 +21,6 @@ from curve_py.types import volume_uuid
 from metaserver.api.conditions import safe_remotes
 from metaserver.api.convert import check_reference, request_id_of, seconds_left
 from metaserver.api.rpc import PROVISIONERS, VIEWERS, Calls, rpc, to
-from metaserver.domain.cluster import has_layers
 from metaserver.domain.snapshot_index import By, common_ids
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import SNAPSHOT, VOLUME, Touches
@@ -36,7 +35,6 @@ from metaserver.features.snapshots.commands.snapshots import (
 from metaserver.features.snapshots.layer_orders import LayerOrders
 from metaserver.features.snapshots.records import COPY_HOLDER, Schedule
 from metaserver.features.snapshots.retention_changes import (
-    can_remember,
     deletions_by,
     ended_backup,
     refuse_deletions,
@@ -46,7 +44,6 @@ from metaserver.features.volumes.commands.labelling import check_first_labels
 from metaserver.features.volumes.records import Volume, facts_of
 from metaserver.service.acting_key import own_pool
 from metaserver.service.passes import in_slices
-from metaserver.service.replicator import Replicator
 
 _LIST_MAX = 1000
 _SPACE_SECONDS = 3.0
@@ -85,7 +82,7 @@ class SnapshotCalls(Calls):
     @rpc(to(*VIEWERS, Role.WORKER), SNAPSHOT)
     async def GetSnapshot(self, request: pb.GetSnapshotRequest, context: Any) -> pb.Snapshot:
         state = await self._replicator.read_barrier()
-        _check_reference(request.name, request.snapshot_id)
+        check_named(request.name, request.snapshot_id)
         snapshot = need_snapshot(state, request.name, request.snapshot_id)
         return (await self._messages([snapshot], request.with_space, context))[0]
 
@@ -117,7 +114,7 @@ class SnapshotCalls(Calls):
     @rpc(PROVISIONERS, SNAPSHOT)
     async def DeleteSnapshot(self, request: pb.DeleteSnapshotRequest, _: Any) -> Empty:
         request_id = request_id_of(request.header)
-        await check_named(self._replicator, request.name, request.snapshot_id)
+        check_named(request.name, request.snapshot_id)
         await self._meta.change(
             DeleteSnapshot(request_id, request.name, request.snapshot_id, request.force)
         )
@@ -131,20 +128,15 @@ class SnapshotCalls(Calls):
             at_ms=clock.now_ms(),
             name=request.name,
             volume_id=request.volume_id,
-            put=await self._schedules_of(request.set),
+            put=self._schedules_of(request.set),
             remove=tuple(request.remove),
         )
-        if not has_layers(self._state):
-            await self._meta.get_volume(request.name, request.volume_id)
-            await self._meta.features.require_layers()
         state = await self._replicator.read_barrier()
         known = state.find_volume(request.name, request.volume_id)
         kept = {each.name: each for each in (known.schedules if known else ())}
         if known and kept:
             put = [
-                await self._completed(
-                    request, None if e.name in command.remove else kept.get(e.name), e
-                )
+                self._completed(request, None if e.name in command.remove else kept.get(e.name), e)
                 for e in command.put
             ]
             # By its id, because the name may pass to another volume meanwhile.
@@ -159,7 +151,7 @@ class SnapshotCalls(Calls):
                 each.deletions.CopyFrom(found)
         return answer
 
-    async def _completed(
+    def _completed(
         self, request: pb.UpdateSchedulesRequest, known: Schedule | None, wanted: Schedule
     ) -> Schedule:
         if wanted.backup or not request.no_backup:
@@ -170,8 +162,7 @@ class SnapshotCalls(Calls):
                 no_encryption=request.no_encryption,
                 keeps_rate=request.keeps_rate,
             )
-        ending = replace(wanted, ended_backup=ended_backup(self._state, known))
-        return ending if await can_remember(self._replicator, ending) else wanted
+        return replace(wanted, ended_backup=ended_backup(self._state, known))
 
 
 def _check_wishes(
@@ -188,13 +179,7 @@ def _check_wishes(
             refuse_deletions(deletions_by(state, volume, old, new))
 
 
-async def check_named(replicator: Replicator, name: str, snapshot_id: int) -> None:
-    _check_reference(name, snapshot_id)
-    if not has_layers(replicator.state):
-        need_snapshot(await replicator.read_barrier(), name, snapshot_id)
-
-
-def _check_reference(name: str, snapshot_id: int) -> None:
+def check_named(name: str, snapshot_id: int) -> None:
     if not name and not snapshot_id:
         raise InvalidError("The request names no snapshot.")
 

@@ -143,7 +143,7 @@ class VolumeSnapshots:
             volumes = volumes_of(self._replicator.state, wanted)
         except RefusedError as refused:
             raise error_of(refused.refusal) from None
-        await self._meta.features.require_layers()
+        await self._meta.version.require_stores()
         state = self._replicator.state
         reached = {c.copyset_id for volume in volumes for c in reached_copysets(state, volume)}
         began = clock.monotonic()

@@ -9,7 +9,6 @@ from collections.abc import Set
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.common_pb2 import MEMBER_ROLE_VOTER
 from metaserver.domain.health_view import StoreState
-from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.state import MetaState
 from metaserver.domain.tables import Tables
 from metaserver.features.pools.records import Copyset
@@ -22,11 +21,11 @@ _BLOCKED_MS = 3000  # a leader ends most blocks within about a second
 async def summarize_losses(state: MetaState, health: Health) -> pb.LossSummary:
     consented = {each.copyset_id for each in state.write_offs.values() if not each.lossless}
     evidence = Evidence.frozen(Tables.of(state), health)
-    return await asyncio.to_thread(_summary, evidence, consented, state.log_version >= LOG_0_4)
+    return await asyncio.to_thread(_summary, evidence, consented)
 
 
-def _summary(evidence: Evidence, consented: Set[int], is_automatic: bool) -> pb.LossSummary:
-    """With `is_automatic`, the leader itself recovers the copysets that lose nothing."""
+def _summary(evidence: Evidence, consented: Set[int]) -> pb.LossSummary:
+    """The leader itself recovers the copysets that lose nothing."""
     tables, summary = evidence.tables, pb.LossSummary()
     explained = set(evidence.contradicted).union(*evidence.reverted.values())
     counts: Counter[int] = Counter()
@@ -36,7 +35,7 @@ def _summary(evidence: Evidence, consented: Set[int], is_automatic: bool) -> pb.
         copyset_id = copyset.copyset_id
         if not evidence.may_be_whole(copyset):
             unknown |= evidence.members(copyset, Standing.UNKNOWN)
-        is_under_way = copyset_id in consented or (is_automatic and evidence.can_go_on(copyset))
+        is_under_way = copyset_id in consented or evidence.can_go_on(copyset)
         # The finding about a silent store comes first, because the recovery needs its answer.
         is_explained = copyset_id in explained or evidence.members(copyset, Standing.UNKNOWN)
         is_only_blocked = evidence.starved_leader(copyset) and evidence.can_go_on(copyset)
@@ -56,7 +55,7 @@ def _summary(evidence: Evidence, consented: Set[int], is_automatic: bool) -> pb.
     }
     blocked: dict[int, pb.LossSummary.BlockedCopysets] = {}
     for copyset in tables.copysets.values():
-        _note_block(evidence, copyset, is_automatic, blocked)
+        _note_block(evidence, copyset, blocked)
         irreplaceable.update(
             store_id
             for store_id in (absent and absent & evidence.members(copyset)) - irreplaceable
@@ -68,10 +67,7 @@ def _summary(evidence: Evidence, consented: Set[int], is_automatic: bool) -> pb.
 
 
 def _note_block(
-    evidence: Evidence,
-    copyset: Copyset,
-    is_automatic: bool,
-    by_pool: dict[int, pb.LossSummary.BlockedCopysets],
+    evidence: Evidence, copyset: Copyset, by_pool: dict[int, pb.LossSummary.BlockedCopysets]
 ) -> None:
     report = evidence.blocked_report(copyset, _BLOCKED_MS)
     if report is None or not (absent := evidence.members(copyset, Standing.GONE, Standing.UNKNOWN)):
@@ -87,4 +83,4 @@ def _note_block(
     noted.full_store_ids[:] = sorted({*noted.full_store_ids, *(behind - absent)})
     noted.silent_store_ids[:] = sorted({*noted.silent_store_ids, *silent})
     if not silent:
-        noted.needs_feature, noted.needs_order = not is_automatic, is_automatic
+        noted.needs_order = True

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from curve_py.access.key import Role
-from curve_py.features import FEATURES
+from curve_py.features import PURPOSES
 from curve_py.proto import names_pb2 as pb
 from curve_py.types import uuid_text
 from metaserver.api.rpc import ALL, VIEWERS, Calls, rpc
@@ -89,7 +89,7 @@ class NameCalls(Calls):
             case "metaserver":
                 return (member.grpc_address for member in self._members)
             case "feature":
-                return (feature.name for feature in FEATURES)
+                return PURPOSES
         return ()
 
 

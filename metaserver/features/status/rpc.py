@@ -23,7 +23,7 @@ from curve_py.version import VERSION
 from metaserver.adapters import log_version
 from metaserver.api.convert import schedule_message
 from metaserver.api.rpc import ALL, VIEWERS, Calls, rpc
-from metaserver.domain.cluster import automatic_features, log_awaits_enable
+from metaserver.domain.log_version import NEWEST
 from metaserver.domain.ports import NodeView, RaftNode
 from metaserver.domain.state import MetaState
 from metaserver.domain.tables import Tables
@@ -177,8 +177,7 @@ class StatusCalls(Calls):
             foreign_chunkservers=self._foreign_stores.addresses(),
             features_required=state.agreement.required,
             features_enabled=state.agreement.enabled,
-            features_automatic=automatic_features(state),
-            log_awaits_enable=log_awaits_enable(state),
+            log_awaits_enable=state.log_version < NEWEST,
             copies=list(islice(self._meta.instances.copies(), _COPIES_MAX)),
             operator_report=self._operator.report(),
             device_troubles=self._devices.troubles(),

@@ -22,7 +22,6 @@ from curve_py.errors import CurveError, ErrorKind
 from curve_py.rules.placement import volume_ranges
 from curve_py.supervisor import wait_for
 from metaserver.domain import mirrors
-from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.state import Changes, MetaState
 from metaserver.features.transfers.commands import CancelTransfer, ReportTransfer
 from metaserver.features.transfers.credentials import with_renewal
@@ -251,8 +250,6 @@ class Workers:
         run = self._run_of(transfer)
         if run.worker not in ("", worker.name):
             return False
-        if self._state.log_version < LOG_0_4:
-            report = report._replace(progress=replace(report.progress, backup="", verdict=""))
         self._workers.setdefault(worker.name, worker)  # a slow commit may have outlasted it
         self._assign(report.transfer_id, worker, report.progress)
         has_advanced = report.progress.loaded_bytes > transfer.progress.loaded_bytes

@@ -14,7 +14,7 @@ from collections import defaultdict
 from itertools import takewhile
 
 from curve_py import clock
-from metaserver.domain.cluster import has_pruning
+from metaserver.domain.old_formats import stores_are_at_floor
 from metaserver.domain.ports import ChunkserverGateway, CopysetOutcome, IdListing
 from metaserver.domain.reach import home_copyset_id
 from metaserver.domain.snapshot_index import By
@@ -74,7 +74,7 @@ class Pruning:
         async def one_pass() -> Pace:
             nonlocal all_due_at
             state = self._replicator.state
-            if has_pruning(state):
+            if stores_are_at_floor(state):
                 if clock.monotonic() >= all_due_at:
                     all_due_at = clock.monotonic() + _ALL_AGAIN_SECONDS
                     self._due.update(state.copysets)

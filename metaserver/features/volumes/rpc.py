@@ -38,7 +38,7 @@ from metaserver.features.volumes.records import Volume, VolumeContent
 from metaserver.features.volumes.resize import resize
 from metaserver.service.acting_key import acting_key, own_pool
 from metaserver.service.clocks import Clocks
-from metaserver.service.metaserver import DEFAULT_POOL, Metaserver
+from metaserver.service.metaserver import DEFAULT_POOL
 from metaserver.service.passes import in_slices
 
 _LIST_DEFAULT = 1000
@@ -62,14 +62,6 @@ def create_volume_command(
     )
 
 
-async def usable_sector_bytes(meta: Metaserver, asked_bytes: int) -> int:
-    """0 asks for the default. Raises CurveError if a server is too old for small sectors."""
-    sector_bytes = parse_device_sector(asked_bytes or SECTOR_BYTES)
-    if sector_bytes != SECTOR_BYTES:
-        await meta.features.require_guards()
-    return sector_bytes
-
-
 @dataclass
 class VolumeCalls(Calls):
     _check_unmounted: Callable[[str, int, str], Awaitable[None]]  # Shares.check_unmounted
@@ -79,12 +71,11 @@ class VolumeCalls(Calls):
     async def CreateVolume(self, request: pb.CreateVolumeRequest, _: Any) -> pb.Volume:
         check_first_labels(request.name, request.labels, encrypted=request.encrypted)
         command = create_volume_command(request, request_id_of(request.header))
-        sector_bytes = await usable_sector_bytes(self._meta, request.sector_bytes)
+        sector_bytes = parse_device_sector(request.sector_bytes or SECTOR_BYTES)
         size_bytes = asked_size(self._state, request, sector_bytes)
         command = replace(command, size_bytes=size_bytes, sector_bytes=sector_bytes)
         if request.schedules:
-            await self._meta.features.require_layers()
-            command = replace(command, schedules=await self._schedules_of(request.schedules))
+            command = replace(command, schedules=self._schedules_of(request.schedules))
         return await self._change_volume(command)
 
     @rpc(to(*VIEWERS, Role.WORKER) | to(*MOUNTERS, Role.GATEWAY, when=assigned), VOLUME)
@@ -161,7 +152,7 @@ class VolumeCalls(Calls):
     async def SetSectorSize(self, request: pb.SetSectorSizeRequest, _: Any) -> pb.Volume:
         request_id = request_id_of(request.header)
         volume = await self._volume_of(request)  # a mistyped name must not begin the agreement
-        if await usable_sector_bytes(self._meta, request.sector_bytes) == volume.sector_bytes:
+        if parse_device_sector(request.sector_bytes or SECTOR_BYTES) == volume.sector_bytes:
             return self._volume_message(volume)
         sector_bytes = request.sector_bytes or SECTOR_BYTES
         return await self._change_volume(

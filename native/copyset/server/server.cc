@@ -26,8 +26,8 @@ Error not_opened(io::Loop& loop, const StorePaths& paths, const Error& why) {
 Outcome permit_growth(std::span<const chunkstore::GroupBlob> records) {
   if (features_of(records) & kFeatureGuards) return {};
   return Error{Code::kVersion,
-               "a store grows only once the cluster has enabled the feature guards (`curve feature "
-               "enable`), because older versions cannot open it afterwards"};
+               "a store grows only once it has the formats of its cluster, so start it again "
+               "after it has registered"};
 }
 
 // With some numbers a store would wait for ever.

@@ -33,9 +33,8 @@ class StuckCluster(RunningCluster):
                 self._acknowledged += 1
                 db.write(*slot_of(self._acknowledged))
 
-    def check_verbs_without_pruning(self) -> None:
+    def check_verbs(self) -> None:
         with self.connect() as cluster:
             eventually(lambda: not cluster.status().deletions_pending, "the last deletions")
             cluster.volumes().open("v3").close()
             cluster.snapshots().create("v3@upgraded")
-            assert "pruning" not in cluster.status().features_enabled

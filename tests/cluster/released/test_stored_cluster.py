@@ -19,6 +19,7 @@ from curve_py.backup.keys import create_key_file
 from curve_py.bench.systems import CurveSystem
 from curve_py.client import Cluster
 from curve_py.errors import ConflictError, CorruptError
+from curve_py.local.relocation import relocate
 from metaserver.domain.state_file import restore
 
 KIB, MIB = 1 << 10, 1 << 20
@@ -92,9 +93,7 @@ def write_on(volumes, expected):
 
 def freeze(cluster, expected):
     """Takes a snapshot of each volume and clones one. Returns what these must hold."""
-    assert not cluster.status().features_enabled  # an upgraded cluster agrees only on first use
     cluster.snapshots().create(sorted({f"{name}@released" for name, _ in expected}))
-    assert cluster.status().features_enabled == ("layers",)
     cluster.volumes().clone("striped@released", "clone")
     frozen = {(f"{name}@released", start): bytes(data) for (name, start), data in expected.items()}
     return frozen | {("clone", 0): frozen["striped@released", 0]}
@@ -153,6 +152,25 @@ def check_after_a_checkpoint(old, expected):
         assert not [c for c in cluster.volumes().check("plain") if c.error or c.differences]
 
 
+def test_it_serves_with_a_lost_store_and_rises_once_that_is_removed(old, tmp_path):
+    _, expected = prepare(old, tmp_path)
+    relocate(old.local.directory)
+    for name in old.names:
+        if name not in ("chunkserver-3", "metaserver-3"):
+            old.launch(name)
+    with old.connect() as cluster:
+        check_content(cluster.volumes(), expected)
+        with pytest.raises(ConflictError, match="chunkserver remove --lost"):
+            cluster.snapshots().create("plain@early")
+        [lost] = eventually(
+            lambda: [c for c in cluster.chunkservers() if c.state != "up"],
+            holds=lambda down: [each.state for each in down] in (["down"], ["gone"]),
+        )
+        old.curve("chunkserver", "remove", "--lost", lost.store_id)
+        eventually(lambda: cluster.status().features_enabled)
+        check_content(cluster.volumes(), freeze(cluster, expected))
+
+
 def test_its_pool_grows_and_a_resize_replaces_its_fences(old):
     """The release fenced every copyset of the pool. Those old fences refuse later epochs."""
     old.curve("up")
@@ -171,14 +189,15 @@ def test_its_pool_grows_and_a_resize_replaces_its_fences(old):
 
 @pytest.mark.long
 @pytest.mark.parametrize("old", ["0.1.0", "0.2.0"], indirect=True)
-def test_its_stores_grow_once_the_feature_is_enabled(old, tmp_path):
+def test_its_stores_grow_once_they_are_at_the_floor(old, tmp_path):
     _, expected = prepare(old, tmp_path)
     expected = {key: data for key, data in expected.items() if key[0] in ("plain", "striped")}
     for number in (1, 2, 3):
         old.configure(f"chunkserver-{number}", data_bytes="1GiB")
     old.curve("up")
     assert "store_not_grown" in old.run("health").stdout
-    old.curve("feature", "enable")
+    with old.connect() as cluster:
+        eventually(lambda: cluster.status().features_enabled)
     old.curve("down")
     old.curve("up")
     with old.connect() as cluster:
@@ -226,7 +245,6 @@ def check_unowned_schedules(cluster):
     assert not reported()
     named = {each.volume for each in cluster.keys().revoke("logged").backups.orders}
     assert named == reported() == {"", "clone-flushed", "clone-logged"}
-    assert "guards" not in cluster.status().features_enabled
     cluster.backups().adopt(unowned=True)
     assert not reported()
 

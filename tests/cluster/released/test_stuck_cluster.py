@@ -7,27 +7,28 @@ from harness.records import record_bytes
 from harness.wait import eventually
 
 
-def test_stuck_stores_recover_without_the_feature_and_shrink_with_it(tmp_path):
+def test_stuck_stores_recover_and_shrink(tmp_path):
     stuck = StuckCluster(tmp_path)
+    store = str(stuck.directory / "data/chunkserver-1")
+
+    def tombstone_count():
+        copysets = stuck.curve("store", "inspect", store)["copysets"]
+        return sum(fence["deleted"] for each in copysets for fence in each["fences"])
+
     try:
+        before = tombstone_count()
         stuck.curve("up")
         stuck.check_content()
         stuck.write_more_than_a_wal()
-        stuck.check_verbs_without_pruning()
-        stuck.crash(*stuck.names)
-        store = stuck.curve("store", "inspect", str(stuck.directory / "data/chunkserver-1"))
-        tombstones = sum(f["deleted"] for each in store["copysets"] for f in each["fences"])
-        assert 28 * tombstones > 1 << 20  # the release has no space for them
-
-        stuck.start()
+        stuck.check_verbs()
         with stuck.connect() as cluster:
-            before = eventually(lambda: min(record_bytes(cluster)))
-            cluster.enable_feature()
-            eventually(
-                lambda: max(record_bytes(cluster)), holds=lambda now: now < before - tombstones
-            )
+            eventually(lambda: max(record_bytes(cluster)), holds=lambda now: now < 28 * before)
             cluster.volumes().clone("v5@3", "clone")
             cluster.volumes().open("clone").close()
+        stuck.write_more_than_a_wal()
+        stuck.crash(*stuck.names)
+        assert tombstone_count() < before
+        stuck.start()
         stuck.check_content()
     finally:
         stuck.stop()

@@ -14,7 +14,6 @@ from google.protobuf.message_factory import GetMessageClass
 
 from curve_py import clock
 from curve_py.errors import CurveError
-from curve_py.features import FEATURES
 from curve_py.proto import meta_pb2
 from curve_py.proto.activity_pb2 import IoCounters
 from curve_py.service.tokens import issue_token
@@ -36,7 +35,6 @@ from metaserver.features.transfers.records import Owner, Remote, Transfer
 from metaserver.features.volumes.commands.lifecycle import CreateVolume
 from metaserver.features.volumes.records import Trashed, Volume
 
-_FEATURES = sum(each.bit for each in FEATURES)
 _SERVICES = (
     "MetaService",
     "AccessService",
@@ -48,14 +46,6 @@ _SERVICES = (
 )
 _WAIT_SECONDS = 3
 _duty = ContextVar("duty", default="")
-
-
-class _Store(FakeStore):
-    def status(self):
-        return super().status() | {"features_supported": _FEATURES, "features_enabled": _FEATURES}
-
-    def enable_features(self, features):
-        return self._answer("FeaturesDone", True)
 
 
 class _Gateway(bootstrap.GrpcSurveyGateway):
@@ -204,7 +194,7 @@ def _request_class(method):
 @contextlib.asynccontextmanager
 async def metered_cluster(directory, patch):
     with made_group() as group:
-        meter = Meter(Cluster(group, _Store, directory))
+        meter = Meter(Cluster(group, FakeStore, directory))
         patch.setattr(bootstrap, "GrpcSurveyGateway", _Gateway)
         patch.setattr(main, "assemble", meter.assemble)
         patch.setattr(bootstrap.KeyCalls, "_uses_keys", lambda _: True)  # this network has no TLS

@@ -23,6 +23,7 @@ from metaserver.entrypoints.settings import MetaserverSettings
 
 SECRET = b"k" * 32
 CLUSTER = b"\xc1" * 16
+WIDE_BYTES = 4 << 40  # a volume of this size reaches all copysets of a small pool
 
 
 class Cluster:

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from curve_py.errors import CurveIoError
+from curve_py.features import STORE_FORMATS
 from metaserver.domain.ports import (
     Committed,
     InstallSnapshot,
@@ -216,6 +217,7 @@ class FakeStore:
         self.orders = 0
         self.scrubs: list[int] = []  # rates
         self.differences: list[dict[str, Any]] = []  # what a check finds
+        self.features_enabled = 0
         self.deaf = False  # takes orders and never answers
         self._events: list[tuple[Any, ...]] = []
         self._descriptor = os.eventfd(0, os.EFD_NONBLOCK)
@@ -290,6 +292,18 @@ class FakeStore:
         self.deleted.update((copyset, volume_id) for copyset in led)
         return self._answer("DeleteDone", led, [c for c in copysets if c not in led])
 
+    def enable_features(self, features: int) -> int:
+        self.features_enabled |= features
+        return self._answer("FeaturesDone", True)
+
+    def change_ids(
+        self, step: str, version: int, copysets: list[int], dead: list[int], *listed: Any
+    ) -> int:
+        led = [copyset for copyset in copysets if self.leads(copyset)]
+        if step != "prune":
+            self.deleted.update((copyset, volume_id) for copyset in led for volume_id in dead)
+        return self._answer("LayersDone", led, [c for c in copysets if c not in led])
+
     def join_copysets(self, copysets: list[int], again: bool) -> int:
         self.joined.update(copysets)
         return self._answer("FormDone", copysets)
@@ -345,6 +359,8 @@ class FakeStore:
             "scrub": {"running": bool(self.scrubs), "blocks_total": 7},
             "counters": {"damaged_sectors": 2},
             "capacity_bytes": 1 << 40,
+            "features_supported": STORE_FORMATS,
+            "features_enabled": self.features_enabled,
             "used_bytes": 1 << 30,
             "copysets": [
                 {

@@ -28,6 +28,7 @@ from metaserver.domain.ports import (
     UnreachableError,
     WriteOffStep,
 )
+from metaserver.domain.survey import Contents
 from metaserver.entrypoints.bootstrap import basic_duties
 from metaserver.features.attachments.records import Fence
 from metaserver.features.chunkservers.commands.lives import DrainChunkserver, RegisterChunkserver
@@ -41,7 +42,6 @@ from metaserver.features.replicas.lost_layers import LostLayers
 from metaserver.features.replicas.scheduler.decisions import Limits
 from metaserver.features.replicas.write_offs import WriteOffs
 from metaserver.service.health import Health, ReportOrder
-from metaserver.service.losses import FORCED_TERMS
 from metaserver.service.replicator import Replicator
 
 GIB = 1 << 30
@@ -345,8 +345,7 @@ class World:
         if step is WriteOffStep.ADMIT and copyset in self.untold:
             self.wrong("R12: clients before the fences")
         await self._back()
-        known = group.term if group.term > FORCED_TERMS else 0  # the others are of version 0.3.0
-        return Survivor(leads, 1, index, why, damaged=store in group.damaged, term=known)
+        return Survivor(leads, 1, index, why, damaged=store in group.damaged, term=group.term)
 
     async def _write_off_blocked(
         self, copyset: int, store: bytes, step: WriteOffStep, lost: tuple[bytes, ...], term: int
@@ -376,6 +375,12 @@ class World:
             self.untold.add(copyset)
         await self._back()
         return answer
+
+    async def layer_serials(self, store: Any, copyset: int) -> dict[int, int]:
+        return {}
+
+    async def describe_copyset(self, store: Any, copyset: int) -> Contents:
+        return Contents()
 
     def log_of(self, copyset: int, store: bytes) -> tuple[int, bytes]:
         """How good it is."""

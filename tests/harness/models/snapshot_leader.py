@@ -62,7 +62,7 @@ class SnapshotLeader(Leader):
     def __init__(self, group):
         super().__init__(group)
         self.layers, self.copier = Layers(self.chunkservers), Copier()
-        agreed = SimpleNamespace(require_layers=lambda: asyncio.sleep(0))
+        agreed = SimpleNamespace(require_stores=lambda: asyncio.sleep(0))
         self.meta = Metaserver(self.replicator, self.health, self.chunkservers, agreed, b"", "")
         orders = LayerOrders(self.replicator, self.layers, self.health)
         self.taker = VolumeSnapshots(self.meta, orders)

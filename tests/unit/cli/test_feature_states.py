@@ -3,16 +3,15 @@
 import pytest
 
 from curve_py.cli.chunkserver.names import Names
-from curve_py.cli.cluster.feature_lines import feature_lines
+from curve_py.cli.feature.lines import feature_lines
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import UnavailableError
 from curve_py.features import feature_names
 from curve_py.proto import meta_pb2 as pb
-from curve_py.records.chunkservers import chunkserver_info
 from curve_py.rules.health.features import feature_states
 from curve_py.rules.health.survey import Survey
 
-NEW, OLD = pb.NodeStatus(version="0.2.0", log_version=5), pb.NodeStatus()
+NEW, OLD = pb.NodeStatus(log_version=13), pb.NodeStatus(version="0.5.0", log_version=12)
 HEAD = "feature    layers (snapshots and clones): "
 
 
@@ -27,48 +26,30 @@ def store(address, supported=1, enabled=0, **fields):
 
 @pytest.fixture
 def lines(tmp_path):
-    def of(nodes, stores, leaving=(), **fields):
+    def of(nodes, stores, leaving=(), name="layers", **fields):
         status = pb.ClusterStatus(chunkservers=stores, **fields)
         for address in nodes:
             state = pb.MEMBER_STATE_LEAVING if address in leaving else pb.MEMBER_STATE_VOTER
             status.leader.members.add(grpc_address=address, state=state)
-        features = [each for each in feature_states(Survey(status, nodes)) if each.name == "layers"]
+        features = [each for each in feature_states(Survey(status, nodes)) if each.name == name]
         names = Names(ClusterDirectory(tmp_path))
         return [line.strip() for line in feature_lines(features, names)]
 
     return of
 
 
-def test_a_mixed_cluster_names_what_it_waits_for(lines):
+def test_an_open_upgrade_names_the_metaservers_that_it_waits_for(lines):
     silent = UnavailableError("No answer.")
-    stores = [
-        store("c:1"),
-        store("c:2", supported=0),
-        store("c:3", state=pb.CHUNKSERVER_STATE_DOWN),
-        store("c:4", supported=0, life=pb.CHUNKSERVER_LIFE_REMOVED),
-    ]
-    assert lines({"m:1": NEW, "m:2": OLD, "m:3": silent, "m:4": silent}, stores, ["m:4"]) == [
-        HEAD + "off",
-        "waits for an upgrade of metaserver m:2, which runs 0.1.0",
+    nodes = {"m:1": NEW, "m:2": OLD, "m:3": silent, "m:4": silent}
+    leader = {"log_version": NEW.log_version}
+    assert lines(nodes, [], ["m:4"], "log", log_awaits_enable=True, leader=leader)[1:] == [
+        "waits for an upgrade of metaserver m:2, which runs 0.5.0",
         "waits for metaserver m:3, which is down",
-        "waits for an upgrade of chunkserver c:2, which runs 0.1.0",
-        "waits for chunkserver c:3, which is down",
-    ]
-
-
-def test_nothing_is_claimed_about_chunkservers_under_an_old_leader(lines):
-    unknown = store("c:1", supported=None)
-    assert chunkserver_info(unknown).version == ""
-    assert lines({"m:1": OLD}, [unknown])[1:] == [
-        "waits for an upgrade of metaserver m:1, which runs 0.1.0"
     ]
 
 
 def test_the_steps_of_an_agreement(lines):
     nodes, down = {"m:1": NEW}, {"state": pb.CHUNKSERVER_STATE_DOWN}
-    assert lines(nodes, [store("c:1")]) == [
-        HEAD + "off until its first use, which rules out a downgrade"
-    ]
     stores = [store("c:1", enabled=1, **down), store("c:2"), store("c:3", **down)]
     assert lines(nodes, stores, features_required=1) == [
         HEAD + "enabling",

@@ -156,6 +156,7 @@ async def test_the_calls_of_volumes(either):
     assert (await call(volumes.resize, "a", "2GiB")).size_bytes == 2 << 30
     assert (await call(volumes.usage, "a")).size_bytes == 2 << 30
     await call(volumes.check_attachable, "a")
+    await call(volumes.resize, "a", "4TiB")  # so that it reaches every copyset
     heard = []
     checks = await call(volumes.check, "a", lambda done, total: heard.append((done, total)))
     assert (len(checks), heard) == (8, [(done, 8) for done in range(1, 9)])

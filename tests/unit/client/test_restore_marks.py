@@ -10,16 +10,11 @@ from harness.models.native import FakeStore
 from curve_py import client
 from curve_py.backup.repository import Repository
 from curve_py.errors import ConflictError
-from curve_py.features import LAYERS, LOADING
 
 pytestmark = pytest.mark.virtual_time
 
 
 class LoadingStore(FakeStore):
-    def status(self):
-        mask = LAYERS.bit | LOADING.bit
-        return super().status() | {"features_supported": mask, "features_enabled": mask}
-
     def change_layers(self, step, items, *_):
         return self._answer("LayersDone", [copyset for copyset, *_ in items], [])
 

@@ -4,24 +4,15 @@ import pytest
 from harness.models.metaserver_cluster import CLUSTER
 from harness.wait import eventually_async
 
-from curve_py.errors import ConflictError, InvalidError, NoPlacementError, NotFoundError
+from curve_py.errors import InvalidError, NoPlacementError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
-from metaserver.adapters import log_version
 
 
 def call(cluster, method, **fields):
     return cluster.call(method, getattr(pb, f"{method}Request")(**fields))
 
 
-@pytest.fixture
-def upgrade():
-    """Metaservers state an older version of the log until the test calls this."""
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(log_version, "LOG_VERSION", 0)
-        yield patch.undo
-
-
-async def test_disk_classes_enter_the_log_only_after_the_upgrade(upgrade, cluster):
+async def test_a_pool_keeps_to_its_disk_class(cluster):
     for number, disk_class in enumerate(["ssd", "hdd"], 1):
         cluster.stores.append(cluster.make_store(bytes([number]) * 16, CLUSTER))
         cluster.start_chunkserver(cluster.stores[-1], disk_class=disk_class)
@@ -32,10 +23,6 @@ async def test_disk_classes_enter_the_log_only_after_the_upgrade(upgrade, cluste
 
     await eventually_async(are_up)
     pool = {"copyset_count": 2, "accept_risk": True, "settings": {"disk_class": "ssd"}}
-    with pytest.raises(ConflictError, match="recent version"):
-        await call(cluster, "CreatePool", replica_count=1, **pool)
-    assert not any(b"disk_class" in entry for _, entry in cluster.group.log)
-    upgrade()
     with pytest.raises(NoPlacementError, match="disk class 'ssd'"):
         await call(cluster, "CreatePool", replica_count=2, **pool)
     await call(cluster, "CreatePool", replica_count=1, **pool)
@@ -46,7 +33,6 @@ async def test_disk_classes_enter_the_log_only_after_the_upgrade(upgrade, cluste
     await eventually_async(is_ready)
     grown = await call(cluster, "GrowPool", copyset_count=8)
     assert (grown.store_ids, grown.replicas_misplaced) == ([cluster.stores[0].store_id], 0)
-    await cluster.stop(2)  # the log has version 9 now, so no metaserver is asked any more
     await call(cluster, "DeletePool", name="default")
     assert (await call(cluster, "CreatePool", replica_count=1, **pool)).id == 2
 

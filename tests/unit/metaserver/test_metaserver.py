@@ -10,7 +10,7 @@ from typing import Any
 
 import httpx
 import pytest
-from harness.models.metaserver_cluster import CLUSTER, Cluster
+from harness.models.metaserver_cluster import CLUSTER, WIDE_BYTES, Cluster
 from harness.wait import eventually_async
 
 from curve_py import clock
@@ -196,7 +196,7 @@ async def test_a_pool_that_takes_longer_than_a_try_is_placed_once(
 
 async def test_hints_lead_to_the_leader(cluster: Cluster) -> None:
     await cluster.ready()
-    await cluster.create("a")
+    await cluster.create("a", WIDE_BYTES)
     last = cluster.stores[2]
     for store in cluster.stores:
         store.leads = lambda _, store=store: store is last
@@ -359,7 +359,7 @@ async def test_who_takes_no_orders_leads_no_copyset(
 ) -> None:
     """Its heartbeats come; an attach that waits for its fences is answered all the same."""
     await cluster.ready()
-    await cluster.create("a")
+    await cluster.create("a", WIDE_BYTES)
     deaf = cluster.stores[0]
 
     def transfer(copyset: int, to: bytes) -> int:
@@ -467,7 +467,7 @@ async def test_unpublishing_is_answered_once_the_node_is_fenced_everywhere(
     """R12: and a retry, which finds nothing left to do, waits for the same fence."""
     await cluster.ready()
     made = await cluster.call(
-        "CreateVolume", pb.CreateVolumeRequest(name="a", size_bytes=1 << 30, labels={"k": "v"})
+        "CreateVolume", pb.CreateVolumeRequest(name="a", size_bytes=WIDE_BYTES, labels={"k": "v"})
     )
     assert (dict(made.labels), made.content) == ({"k": "v"}, pb.VOLUME_CONTENT_NEW)
     assert made.uuid == volume_uuid(CLUSTER, made.id)

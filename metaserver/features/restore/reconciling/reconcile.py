@@ -14,12 +14,11 @@ It must not know the network or the clock. Any thread.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import replace
 from functools import reduce
 from operator import or_
 
-from curve_py.features import FEATURES, LAYERS, PRUNING, feature_names
+from curve_py.features import STORE_FORMATS
 from curve_py.types import copyset_text
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
@@ -63,9 +62,9 @@ def reconcile(
     state.roster = None  # it lists the metaservers that were lost
     state.remembered.clear()
     state.remembered_order.clear()
+    _agree(state, survey)
     copysets = CopysetReconciler(state, survey, numbers.at_ms)
     differences = [
-        *_agree(state, survey),
         *copysets.run(),
         *NewVolumes(state, survey, stated, numbers.at_ms).run(),
         *ChangedVolumes(state, survey, copysets.unread, backup_version).run(),
@@ -95,19 +94,16 @@ def _check_one_founding(survey: Survey) -> None:
                 )
 
 
-def _agree(state: MetaState, survey: Survey) -> Iterator[Difference]:
-    """A store enables a feature only after it is required. The leader completes the agreement."""
+def _agree(state: MetaState, survey: Survey) -> None:
+    """A store enables a format only after it is required, and prunes only after all have it."""
     known = state.agreement
     required = reduce(or_, (store.features for store in survey.stores.values()), known.required)
-    if unknown := required & ~sum(feature.bit for feature in FEATURES):
+    if required & ~STORE_FORMATS:
         raise RefusedError(
             Reason.CONFLICT,
-            f"The cluster uses a feature that this metaserver lacks: {feature_names(unknown)[0]}.",
+            "The stores have a format that this metaserver does not know.",
             "Run the metaservers in the version of the chunkservers.",
         )
-    used = LAYERS.bit if any(contents.layers for contents in survey.contents.values()) else 0
-    if any(contents.horizon.version for contents in survey.contents.values()):
-        used = sum(feature.bit for feature in FEATURES if feature.bit <= PRUNING.bit)
+    has_pruned = any(contents.horizon.version for contents in survey.contents.values())
+    used = STORE_FORMATS if has_pruned else 0
     state.agreement = replace(known, required=required | used, enabled=known.enabled | used)
-    for name in feature_names(required & ~known.required):
-        yield Difference("feature_enabled", name, f"The feature '{name}' was enabled.")

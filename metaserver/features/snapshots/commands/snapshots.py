@@ -13,7 +13,6 @@ from dataclasses import dataclass, replace
 
 from curve_py.types import POLICY_MARK
 from metaserver.domain import fates, mirrors, policies, schedules, transfers
-from metaserver.domain.cluster import has_guards
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, joined, volume_name
 from metaserver.domain.export_fencing import end_export
@@ -21,6 +20,7 @@ from metaserver.domain.fencing import without_attachments
 from metaserver.domain.labels import labels_of_copy
 from metaserver.domain.limits import check_labels, check_name
 from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_6, since
+from metaserver.domain.old_formats import has_guards
 from metaserver.domain.reach import remove_volume
 from metaserver.domain.results import Done, PostponedError, Reason, RefusedError, refuse_invalid
 from metaserver.domain.snapshot_index import By

@@ -186,7 +186,7 @@ def test_a_metaserver_is_too_old_only_while_such_a_release_starts():
     leader, started = Leader(Service.METASERVER), process("boot")
     assert not leader.instances.is_too_old("n", 12)
     leader.run(1, started)
-    assert [leader.instances.is_too_old("n", version) for version in (11, 12)] == [False, True]
+    assert leader.instances.is_too_old("n", 12)
     leader.run(61)
     assert not leader.instances.is_too_old("n", 12)
     started.log_version = 12

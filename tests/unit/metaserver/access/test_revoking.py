@@ -82,9 +82,8 @@ async def test_a_node_loses_nfs_and_nvme_with_its_last_key(meter):
         await meter.cluster.call(*call)
 
 
-async def test_a_token_ends_with_its_maker_before_the_log_can_store_it(meter, monkeypatch):
+async def test_a_token_ends_with_its_maker_before_the_log_can_store_it(meter):
     await create_key(meter, "ada", "admin")
-    monkeypatch.setattr("metaserver.features.access.join_tokens.log_awaits_enable", lambda _: True)
     meter.parts.replicator.state.log_version = LOG_0_5
     issued = await meter.rpc("IssueJoinToken", valid_seconds=600, header={"for_key": "ada"})
     request = {"gets_secret": True, "token_id": issued.token_id}

@@ -7,7 +7,7 @@ import contextlib
 from typing import Any
 
 import pytest
-from harness.models.metaserver_cluster import SECRET, Cluster
+from harness.models.metaserver_cluster import SECRET, WIDE_BYTES, Cluster
 from harness.wait import eventually_async
 
 from curve_py import client, volume_map
@@ -28,7 +28,7 @@ from curve_py.proto import meta_pb2 as pb
 async def test_an_attach_is_answered_after_every_copyset_has_the_fence(cluster: Cluster) -> None:
     """R12."""
     await cluster.ready()
-    volume = await cluster.create("a")
+    volume = await cluster.create("a", WIDE_BYTES)
     first = await cluster.attach("a")
     fences = [f for s in cluster.stores for key, f in s.fences.items() if key[1] == volume.id]
     assert len(fences) == 8
@@ -51,7 +51,7 @@ async def test_an_attach_is_answered_after_every_copyset_has_the_fence(cluster: 
 async def test_an_attach_is_not_answered_while_one_copyset_is_silent(cluster: Cluster) -> None:
     """R12: and it is finished when the copyset answers again, by whoever leads then."""
     await cluster.ready()
-    await cluster.create("a")
+    await cluster.create("a", WIDE_BYTES)
     silent = cluster.stores[0]
     silent.leads = lambda _: False
     request = pb.AttachVolumeRequest(name="a", holder="h", mode=pb.ATTACH_MODE_EXCLUSIVE)
@@ -71,7 +71,7 @@ async def test_an_attach_is_not_answered_while_one_copyset_is_silent(cluster: Cl
 async def test_an_attach_says_that_there_is_no_room_for_its_fence(cluster: Cluster) -> None:
     """R8: and it goes on when there is."""
     await cluster.ready()
-    await cluster.create("a")
+    await cluster.create("a", WIDE_BYTES)
     cluster.stores[0].no_space = True
     request = pb.AttachVolumeRequest(name="a", holder="h", mode=pb.ATTACH_MODE_EXCLUSIVE)
     request.header.request_id = b"R" * 16

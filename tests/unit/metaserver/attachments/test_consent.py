@@ -9,10 +9,9 @@ import pytest
 from harness.commands.snapshots import World
 
 from curve_py.errors import ConflictError
-from curve_py.features import GUARDS
 from curve_py.proto import gateway_pb2
 from curve_py.proto import meta_pb2 as pb
-from metaserver.domain.cluster import requiring
+from metaserver.domain.old_formats import REQUIRE_FLOOR
 from metaserver.features.attachments.consent import check_raw_attach, may_steal
 
 ENCRYPTED = {"encryption": "luks2"}
@@ -57,7 +56,7 @@ async def test_a_request_without_a_word_takes_nothing(cluster):
 
 def test_older_clients_keep_their_rights_until_the_upgrade_is_complete():
     world = World()
-    world.run(requiring(0, readers_of=GUARDS.bit))
+    world.run(REQUIRE_FLOOR)
     world.create("v", labels=tuple(ENCRYPTED.items()))
     request = pb.AttachVolumeRequest(name="v", mode=pb.ATTACH_MODE_EXCLUSIVE)
     assert may_steal(world.state, request)

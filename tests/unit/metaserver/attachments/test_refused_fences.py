@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
-from harness.models.metaserver_cluster import Cluster
+from harness.models.metaserver_cluster import WIDE_BYTES, Cluster
 from harness.models.recovery import Setup
 
 from curve_py.errors import NoSpaceError
@@ -21,7 +21,7 @@ from metaserver.features.volumes.commands.lifecycle import CreateVolume
 
 async def test_a_refused_volume_can_be_unpublished_and_detached(cluster: Cluster) -> None:
     await cluster.ready()
-    volume = await cluster.create("a")
+    volume = await cluster.create("a", WIDE_BYTES)
     await cluster.call("RegisterNode", pb.RegisterNodeRequest(node_id="n", zone="z"))
     await cluster.publish(volume.id, "n")
     cluster.stores[0].no_space = True

@@ -15,7 +15,6 @@ from curve_py.backup.layout import COMPLETE
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.retention import Retention
 from curve_py.errors import BusyError, ConflictError, CorruptError
-from curve_py.features import GUARDS
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.proto.meta_pb2 import ClusterInfo
 from curve_py.service.incarnation import Incarnation
@@ -25,7 +24,6 @@ from metaserver.domain.state import MetaState
 from metaserver.domain.state_file import Capture, restore
 from metaserver.features.backups.commands.notes import DAMAGED_MAX
 from metaserver.features.backups.notes import BackupNotes
-from metaserver.features.members.records import Agreement
 from metaserver.features.transfers.records import DamagedBackup
 
 pytestmark = pytest.mark.real_time  # repositories are written by threads, and dated by the system
@@ -84,14 +82,8 @@ def history(tmp_path, monkeypatch):
 
 
 @pytest.fixture
-def site(history, request):
-    state = MetaState()
-    if getattr(request, "param", True):
-        state.agreement = Agreement(GUARDS.bit, GUARDS.bit)
-    return Site(history, state)
-
-
-also_without_guards = pytest.mark.parametrize("site", [True, False], indirect=True)
+def site(history):
+    return Site(history, MetaState())
 
 
 def names(history):
@@ -164,15 +156,13 @@ def test_a_corrupt_index_elsewhere_delays_retention_and_is_marked(site, history)
     assert len(history.files()) == 1
 
 
-@also_without_guards
 async def test_the_cluster_forgets_marked_damage_first(site):
     unmarked = DamagedBackup("disk@first", "disk@s", "file:///b", 1, 1)
     marked = [replace(unmarked, backup=f"disk@{n}", marked=True) for n in range(DAMAGED_MAX)]
     await site.notes.note([unmarked, *marked], ())
     await site.notes.note((), ["disk@1"])
     assert list(site.notes.damaged().values()) == [unmarked, *marked[2:]]
-    logged = site.notes.damaged() if site.state.agreement.enabled else {}
-    assert site.clone().notes.damaged() == logged
+    assert site.clone().notes.damaged() == site.notes.damaged()
 
 
 def test_either_a_restore_or_a_deletion_is_admitted(site):
@@ -189,7 +179,6 @@ def test_either_a_restore_or_a_deletion_is_admitted(site):
 # --- Copies of a cluster ------------------------------------------------------------------------
 
 
-@also_without_guards
 def test_a_copy_leaves_its_stopped_original_alone(site, history):
     before = {site.run(), site.run()}
     copy = site.clone(copied_at_ms=now_ms())
@@ -222,7 +211,6 @@ def test_a_clone_spares_a_running_backup(site, history):
     assert states(history) == ["complete"] * 3
 
 
-@also_without_guards
 @pytest.mark.parametrize("is_drill", [False, True])
 def test_a_restored_cluster_takes_over_unless_the_original_runs(site, history, is_drill):
     site.run()
@@ -236,7 +224,6 @@ def test_a_restored_cluster_takes_over_unless_the_original_runs(site, history, i
     assert len(history.files("claims/**/*")) == 1 + is_drill
 
 
-@also_without_guards
 def test_a_drill_whose_clock_is_ahead_leaves_its_running_original_alone(site, history):
     site.run()
     drill = site.clone(restored_at_ms=now_ms() + MONTH_NS // 10**6)
@@ -275,12 +262,10 @@ def test_metadata_backups_with_a_wrong_time_displace_no_later_ones(
     assert metadata.fetch(history.url)[0].name == later[-1]
 
 
-@pytest.mark.parametrize("site", [False], indirect=True)
 def test_retention_goes_on_through_an_upgrade_and_a_corrupt_claim(site, history):
     for _ in range(3):
         history.back_up(history.snapshot([0]), schedule="1h")
     assert {"disk@s3", site.run()} == names(history)
-    site.state.agreement = Agreement(GUARDS.bit, GUARDS.bit)
     assert {"disk@s4", site.run()} == names(history)
     history.files("claims/**/*")[0].write_bytes(b"rot")
     assert {"disk@s5", site.run()} == names(history)

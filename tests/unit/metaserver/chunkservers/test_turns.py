@@ -9,7 +9,6 @@ from harness.wait import eventually_async
 from curve_py.errors import ConflictError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.types import EventKind
-from metaserver.adapters import log_version
 from metaserver.domain.codec import decode_command
 from metaserver.domain.limits import TURN_SECONDS
 from metaserver.domain.log_version import LOG_0_2, version_of
@@ -28,17 +27,6 @@ async def test_one_of_many_gets_the_turn_until_it_expires(cluster):
     assert version_of(decode_command(written)) == LOG_0_2
     advance(TURN_SECONDS)
     await ask(cluster, holder="next")
-
-
-@pytest.fixture
-def _first_release(monkeypatch):
-    monkeypatch.setattr(log_version, "LOG_VERSION", 0)
-
-
-@pytest.mark.usefixtures("_first_release")
-async def test_a_log_of_the_first_release_gets_no_turn(cluster):
-    await ask(cluster, holder="a")
-    assert not any(b"Recorded" in entry for _, entry in cluster.group.log)
 
 
 async def test_bad_requests_are_refused(cluster):

@@ -10,7 +10,7 @@ from metaserver.domain import machine
 from metaserver.domain.codec import encode_command
 from metaserver.domain.command import declarations
 from metaserver.domain.events import Recorded
-from metaserver.domain.log_version import LOG_0_3, LOG_0_4, version_of
+from metaserver.domain.log_version import LOG_0_3, LOG_0_4
 from metaserver.domain.state import MetaState
 from metaserver.domain.state_file import Capture, restore
 from metaserver.features.attachments.commands.publications import RegisterNode
@@ -69,8 +69,9 @@ def test_a_flood_of_one_kind_spares_the_others_also_through_a_snapshot():
 
 
 def record(state, action, program, count=1):
-    event = classified(state, Event(1, EventKind.CHANGE, action, actor=f"ada@host ({program})"))
-    assert version_of(Recorded(event)) <= state.log_version
+    event = Event(1, EventKind.CHANGE, action, actor=f"ada@host ({program})")
+    if state.log_version >= LOG_0_4:  # an older leader marked no event
+        event = classified(state, event)
     for _ in range(count):
         machine.apply(state, encode_command(Recorded(event)))
 

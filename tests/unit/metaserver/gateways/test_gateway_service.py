@@ -18,7 +18,6 @@ from curve_py.client import AsyncGateways, NvmeHost
 from curve_py.proto import gateway_pb2 as pb
 from curve_py.proto import meta_pb2
 from curve_py.proto.health_pb2 import GetHealthRequest
-from metaserver.adapters import log_version
 from metaserver.features.gateways import convert as convert_gateways
 from metaserver.features.gateways import rpc as gateway_rpc
 from metaserver.features.gateways.commands.gateways import Trouble
@@ -113,25 +112,6 @@ def publication():
     )
 
 
-@pytest.mark.usefixtures("as_released")
-async def test_nothing_new_enters_the_log_while_a_metaserver_is_older(bed, monkeypatch):
-    monkeypatch.setattr(log_version, "LOG_VERSION", 0)
-    for call, words in (
-        (bed.cluster.call("GatewayHeartbeat", heartbeat("a")), "is older or does not answer"),
-        (bed.cluster.call("PublishVolume", publication()), "No gateway is up"),
-        (bed.cluster.attach("v", gateway="a", gateway_generation=1), "not exported"),
-        (bed.gateways.export("v", gateways=["a"]), "No gateway is up"),
-        (bed.gateways.update("v", any_host=True), "not exported"),
-        (bed.gateways.remove("a"), "no gateway 'a'"),
-    ):
-        with pytest.raises(errors.CurveError, match=words):
-            await call
-    assert not await bed.gateways.unexport("v")
-    log = b"".join(command for _, command in bed.cluster.group.log).lower()
-    assert b"export" not in log
-    assert b"gateway" not in log
-
-
 async def test_a_name_belongs_to_one_process(cluster):
     await cluster.call("GatewayHeartbeat", heartbeat("a"))
     twin = heartbeat("a", instance_id=os.urandom(16), address="127.0.0.1:2")
@@ -158,7 +138,7 @@ async def test_the_removal_of_a_host_is_answered_after_the_fence(bed, method):
         "UpdateExport": pb.UpdateExportRequest(name="v", disallow=[HOST]),
         "DeleteExport": pb.DeleteExportRequest(name="v"),
     }[method]
-    store = bed.cluster.stores[0]
+    store = next(each for each in bed.cluster.stores if each.fences)
     leads, store.leads = store.leads, lambda _: False
     with pytest.raises((errors.CurveTimeoutError, errors.UnavailableError)):
         await bed.cluster.call(method, request, 0.5)

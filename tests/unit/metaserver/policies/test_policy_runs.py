@@ -16,7 +16,6 @@ from curve_py.client.policies.options import request_of
 from curve_py.errors import ConflictError, CurveError, ForbiddenError, InvalidError
 from curve_py.proto.policy_pb2 import ListProtectionRequest
 from curve_py.rules.health.policies import policy_findings
-from metaserver.domain.log_version import LOG_0_4, LOG_0_5
 from metaserver.domain.machine import apply, execute
 from metaserver.domain.state import MetaState
 from metaserver.domain.state_file import restore
@@ -45,7 +44,6 @@ from metaserver.features.snapshots.commands.snapshots import (
     NewSnapshot,
 )
 from metaserver.features.snapshots.records import Schedule
-from metaserver.features.snapshots.retention_changes import can_remember, deletions_by, ended_backup
 from metaserver.features.status.rpc import _transfer_summary
 from metaserver.features.transfers.commands import ReportTransfer
 from metaserver.features.transfers.records import Owner, Progress, Remote
@@ -219,23 +217,6 @@ async def test_settings_that_were_out_of_use_come_back(leader):
     await leader.put(to=replace(REMOTE, recipient=""), no_encryption=True, keep_backups=2)
     backup = leader.state.policies["p"].backup
     assert (backup.recipient, backup.keep) == ("", 2)
-
-
-async def test_an_old_log_is_raised_only_to_remember_what_would_be_lost(leader):
-    async def older():
-        return {"other": LOG_0_4}
-
-    assert leader.state.log_version < LOG_0_5
-    old = Schedule("own", DAY, 7, backup=replace(REMOTE, keep=30))
-    ending = Schedule("own", DAY, 7, ended_backup=ended_backup(leader.state, old))
-    assert await can_remember(leader.replicator, ending)
-    assert not await can_remember(leader.replicator, ending, may_raise=False)
-    plain = replace(ending, ended_backup=Remote("s3://bucket", keep=7))
-    assert not await can_remember(leader.replicator, plain)
-    leader.replicator.ask_log_versions = older
-    assert not await can_remember(leader.replicator, ending)
-    said = deletions_by(leader.state, None, old, Schedule("own", DAY, 7)).warning
-    assert "--keep-backups 30." in said
 
 
 async def test_a_change_says_what_the_next_run_deletes(leader):

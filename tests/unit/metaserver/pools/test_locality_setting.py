@@ -11,25 +11,14 @@ from curve_py.client.core.calls import run_async
 from curve_py.client.core.map_watch import watch_map
 from curve_py.client.pools import operations
 from curve_py.client.status.activity import get_activity
-from curve_py.errors import ConflictError, InvalidError, NotFoundError
-from curve_py.features import FEATURES, PRUNING
+from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
-from metaserver.adapters import log_version
 
 
 @pytest.fixture
 def make_store(make_store):
     class Store(make_store):
-        supported, enabled = sum(each.bit for each in FEATURES), 0
         rows = ()
-
-        def status(self):
-            masks = {"features_supported": self.supported, "features_enabled": self.enabled}
-            return super().status() | masks
-
-        def enable_features(self, mask):
-            self.enabled |= mask & self.supported
-            return self._answer("FeaturesDone", self.enabled & mask == mask)
 
         def take_io_counters(self, **_):
             return {"duration_ns": 10**9, "volumes": self.rows}
@@ -60,33 +49,13 @@ async def test_a_new_pool_on_several_hosts_has_it_on(cluster, zones, hosts, expe
     assert (await create(cluster, "other", "off")).locality == "off"
 
 
-async def test_one_old_chunkserver_keeps_it_off(cluster):
-    await cluster.start_chunkservers(3)
-    cluster.stores[1].supported &= ~PRUNING.bit
-    await asyncio.sleep(3)
-    assert (await create(cluster)).locality == "off"
-    for asking in (lambda: create(cluster, "other", "zone"), lambda: update(cluster, "host")):
-        with pytest.raises(ConflictError, match=r"locality.*server-1 is too old") as refused:
-            await asking()
-        assert "Upgrade" in refused.value.remedy
-    assert not any(b'"locality"' in entry for _, entry in cluster.group.log)
-
-
-async def test_an_upgraded_cluster_waits_for_a_valid_request(as_released, cluster, monkeypatch):
+async def test_a_request_is_checked(cluster):
     await cluster.ready()
-    assert (await cluster.pool()).locality == "off"
-    with monkeypatch.context() as older:
-        older.setattr(log_version, "LOG_VERSION", 10)
-        await update(cluster, "off")
-        with pytest.raises(ConflictError, match=r"metaserver .* is too old"):
-            await update(cluster, "zone")
     with pytest.raises(NotFoundError):
         await update(cluster, "zone", "mistyped")
     with pytest.raises(InvalidError, match="no locality"):
         await update(cluster, "rack")
-    assert not any(store.enabled for store in cluster.stores)
     assert (await update(cluster, " Zone")).locality == "zone"
-    assert all(store.enabled & PRUNING.bit for store in cluster.stores)
     assert (await create(cluster, "new")).locality == "host"
 
 
@@ -109,9 +78,7 @@ async def test_the_activity_has_the_share_of_near_requests(cluster):
         ({}, ("", "")),
     ],
 )
-async def test_an_attachment_from_before_the_agreement_is_located(
-    as_released, cluster, named, expected
-):
+async def test_an_attachment_of_an_old_release_is_located(cluster, monkeypatch, named, expected):
     async def place():
         (found,) = (await cluster.call("GetVolume", pb.GetVolumeRequest(name="v"))).attachments
         return found.host, found.zone
@@ -121,7 +88,10 @@ async def test_an_attachment_from_before_the_agreement_is_located(
     request = pb.AttachVolumeRequest(
         name="v", holder="t", mode=pb.ATTACH_MODE_EXCLUSIVE, steal=True, **named
     )
-    attached, maps = await run_async(cluster.client, attach(request)), []
+    await update(cluster, "off")
+    with monkeypatch.context() as older:
+        older.setattr("metaserver.features.attachments.rpc.place_of", lambda *_: ("", ""))
+        attached, maps = await run_async(cluster.client, attach(request)), []
     watch = asyncio.create_task(watch_map(cluster.client, attached, maps.append, pytest.fail))
     await asyncio.sleep(3)
     assert await place() == ("", "")

@@ -12,9 +12,8 @@ from harness.wait import eventually_async
 
 from curve_py import volume_map
 from curve_py.client import AsyncCluster
-from curve_py.errors import ConflictError, InvalidError, NotFoundError
+from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
-from metaserver.adapters import log_version
 from metaserver.domain import machine
 from metaserver.domain import state_file as snapshot
 from metaserver.domain.codec import encode_command
@@ -179,17 +178,6 @@ async def test_growth_on_request(cluster):
 async def is_formed(cluster, count, number=0):
     pool = (await cluster.call("ListPools", pb.ListPoolsRequest())).pools[number]
     return (pool.copyset_count, pool.copysets_forming) == (count, 0)
-
-
-@pytest.mark.usefixtures("as_released")
-async def test_growth_waits_for_all_metaservers_and_creation_does_not(cluster, monkeypatch):
-    monkeypatch.setattr(log_version, "LOG_VERSION", 0)
-    await cluster.ready(copysets=4)
-    with pytest.raises(ConflictError, match="needs a recent version"):
-        await cluster.call("GrowPool", pb.GrowPoolRequest(copyset_count=8))
-    other = pb.CreatePoolRequest(name="other", copyset_count=2, auto_grow=True)
-    assert not (await cluster.call("CreatePool", other)).auto_grow
-    assert not [entry for _, entry in cluster.group.log if b"growth" in entry or b"Grow" in entry]
 
 
 async def test_only_automatic_pools_grow_when_disks_are_added(

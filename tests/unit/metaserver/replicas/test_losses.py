@@ -71,7 +71,7 @@ def test_the_verdict_on_the_second_replica_if_the_first_awaits_it(letters, usual
         copyset = evidence.tables.copysets[COPYSET]
         assert evidence.verdict(copyset, {STORES[1]}) is expected
         assert evidence.holds(copyset, {STORES[1]}) == (expected is Verdict.CONSENT)
-        is_irreplaceable = STORES[1] in _summary(evidence, set(), True).irreplaceable_store_ids
+        is_irreplaceable = STORES[1] in _summary(evidence, set()).irreplaceable_store_ids
         assert is_irreplaceable == (letters[1] == "s" and bool(awaited))
 
 
@@ -96,7 +96,7 @@ def test_no_loss_is_accepted_while_a_silent_store_may_have_every_write():
 def test_a_recovery_waits_for_a_silent_replica():
     waiting = dict.fromkeys(("cws", "rrs", "dds"), STORES[2:3])
     for letters, awaited in {**waiting, "cww": [], "rrw": [], "wws": [], "rs": []}.items():
-        assert _summary(evidence_of(letters), set(), True).awaited_store_ids == awaited, letters
+        assert _summary(evidence_of(letters), set()).awaited_store_ids == awaited, letters
 
 
 def test_a_store_that_has_lost_a_replica_no_longer_leads_it():

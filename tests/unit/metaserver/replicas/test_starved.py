@@ -12,7 +12,7 @@ from harness.models.recovery import Group, Setup
 
 from curve_py import clock
 from curve_py.proto import meta_pb2 as pb
-from metaserver.domain.log_version import LOG_0_3, LOG_0_4
+from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.ports import UnreachableError, WriteOffStep
 from metaserver.features.attachments.commands.attaching import AttachVolume
 from metaserver.features.attachments.records import AttachMode
@@ -163,15 +163,6 @@ async def test_an_awaited_replica_is_dropped_only_with_consent(scene: Scene) -> 
     setup.world._check_not_awaited = lambda group, store: None  # type: ignore[method-assign]
     await setup.leader.submit(WriteOffMembers(COPYSET))
     await setup.run_until(lambda: scene.group.blocked_since is None)
-
-
-async def test_not_with_an_old_log(scene: Scene) -> None:
-    scene.setup.state.log_version = LOG_0_3
-    await scene.remove_the_dead()
-    await scene.stays()
-    assert (await scene.blocked()).needs_feature
-    await scene.setup.leader.submit(WriteOffMembers(COPYSET))
-    await scene.waits_for("curve feature enable")
 
 
 async def test_the_write_off_ends_with_the_block(scene: Scene) -> None:

@@ -209,7 +209,7 @@ def test_no_number_is_repeated_although_no_copyset_has_seen_it(scene):
 
 def test_a_wrong_clock_version_or_cluster_is_refused(scene):
     scene.features = 1 << 20
-    with pytest.raises(RefusedError, match="bit 20"):
+    with pytest.raises(RefusedError, match="does not know"):
         scene.restored()
     scene.delete(FIRST, 1000 * NOW_MS + 1)
     with pytest.raises(RefusedError, match="clock"):

@@ -10,11 +10,10 @@ from harness.wait import eventually_async
 
 from curve_py import clock
 from curve_py.access.key import Role
-from curve_py.errors import ConflictError, FencedError, InvalidError, NotFoundError
+from curve_py.errors import ConflictError, FencedError, InvalidError
 from curve_py.proto import meta_pb2
 from curve_py.proto import share_pb2 as pb
 from curve_py.proto.health_pb2 import GetHealthRequest
-from metaserver.adapters import log_version
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.shares import heartbeats as share_heartbeats
 from metaserver.features.shares.heartbeats import ShareHeartbeats
@@ -187,21 +186,6 @@ async def test_a_new_leader_leaves_the_routes_alone(cluster, served):
     while not (shown := await show(cluster, share)).report.serving:
         assert shown.problem == ""
     await eventually_async(lambda: client.routes == [before])
-
-
-@pytest.mark.usefixtures("as_released")
-async def test_the_first_share_waits_for_all_metaservers(cluster, monkeypatch):
-    await cluster.ready()
-    volume = await cluster.create("plain")
-    with monkeypatch.context() as older:
-        older.setattr(log_version, "LOG_VERSION", 2)
-        with pytest.raises(ConflictError, match="is older or does not answer"):
-            await create(cluster)
-        with pytest.raises(NotFoundError, match="is not a share"):
-            await cluster.call("PublishShare", pb.PublishShareRequest(volume_id=volume.id))
-    await create(cluster)
-    await cluster.stop(2)
-    await create(cluster, "second")
 
 
 async def test_addresses_are_checked_and_normalized(cluster):

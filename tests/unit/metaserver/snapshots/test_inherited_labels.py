@@ -3,9 +3,8 @@
 import pytest
 from harness.commands.snapshots import World
 
-from curve_py.features import GUARDS, PRUNING
 from curve_py.types import ENCRYPTED_LABEL, LABELS_MAX
-from metaserver.domain.cluster import requiring
+from metaserver.domain.old_formats import REQUIRE_FLOOR, RequireFeatures
 from metaserver.domain.state_file import Capture, restore
 
 OWN = ("team", "red")
@@ -14,14 +13,14 @@ OWN = ("team", "red")
 @pytest.fixture
 def world():
     made = World()
-    made.run(requiring(0, readers_of=GUARDS.bit))
+    made.run(RequireFeatures(0, log_version=10))
     made.create("secret", labels=(ENCRYPTED_LABEL, ("kubernetes.claim", "shop/db")))
     made.create("plain")
     return made
 
 
 def upgrade(world):
-    world.run(requiring(0, readers_of=PRUNING.bit))
+    world.run(REQUIRE_FLOOR)
     world.state = restore(Capture(world.state).slices())
 
 

@@ -58,8 +58,7 @@ async def test_the_operator_gets_only_the_pods_of_a_fresh_report(cluster):
 
 
 async def test_only_a_recent_agent_that_stays_silent_is_a_finding(cluster):
-    await cluster.start_chunkservers(3)
-    await cluster.call("CreatePool", meta_pb2.CreatePoolRequest(name="default", copyset_count=1))
+    await cluster.ready(copysets=1)
     for name in ("new", "old"):
         await cluster.call("CreateVolume", meta_pb2.CreateVolumeRequest(name=name, size_bytes=4096))
         request = attach_request(name, AttachMode.EXCLUSIVE, "agent", steal=True)

@@ -84,7 +84,7 @@ def troubled_servers():
     status.pools.add(id=3, name="r", replica_count=3, store_ids=IDS)
     blocked = status.losses.blocked.add(pool_id=3, copyset_count=1, full_store_ids=IDS[:1])
     blocked.silent_store_ids.append(IDS[4])
-    blocked.needs_order = blocked.needs_feature = True
+    blocked.needs_order = True
     status.losses.irreplaceable_store_ids.extend(IDS[::2])
     status.recovery.notes.extend(["There is no other chunkserver: add one.", "Nobody leads."])
     status.recovery.notes.append("pool 'r' needs a chunkserver in a zone other than a: add one.")
@@ -124,7 +124,7 @@ def troubled_servers():
 
 
 def troubled_volumes():
-    status = pb.ClusterStatus(long_migrations=["v"], leader={"log_version": 1000})
+    status = pb.ClusterStatus(long_migrations=["v"], log_awaits_enable=True)
     status.snapshots.damaged_names.append("v@s")
     status.snapshots.damaged_count = 2
     for kind in ("lost", "is_snapshot", "is_hidden", "is_trashed"):

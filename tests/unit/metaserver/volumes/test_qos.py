@@ -4,11 +4,10 @@ import pytest
 
 from curve_py import volume_map
 from curve_py.client.core.attachment import native_map
-from curve_py.errors import ConflictError, CorruptError, InvalidError
+from curve_py.errors import CorruptError, InvalidError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
 from curve_py.qos import QosLimits
-from metaserver.adapters import log_version
 from metaserver.domain.codec import decode_command, encode_command
 from metaserver.features.volumes.commands.lifecycle import SetVolumeQos
 
@@ -22,14 +21,8 @@ async def limit(cluster):
     )
 
 
-@pytest.mark.usefixtures("as_released")
-async def test_the_first_limit_waits_for_all_metaservers(cluster, limit, monkeypatch):
-    with monkeypatch.context() as older:
-        older.setattr(log_version, "LOG_VERSION", 0)
-        with pytest.raises(ConflictError, match="is older or does not answer"):
-            await limit(iops=5)
+async def test_limits_add_up_and_are_checked(cluster, limit):
     await limit(iops=5)
-    await cluster.stop(2)
     assert (await limit(read_iops=3)).qos.iops == 5
     with pytest.raises(InvalidError, match="1 to 3600 seconds"):
         await limit(burst_seconds=3601)

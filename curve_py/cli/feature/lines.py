@@ -1,11 +1,10 @@
-"""The lines of `curve status` about features. Pure."""
+"""The lines of `curve feature list` and `show`. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
 from curve_py.cli.chunkserver.names import Names
-from curve_py.features import EXPLICIT_FEATURES, NEWEST_LOG
 from curve_py.rules.health.features import AwaitedServer, FeatureState
 
 _SHOWN_MAX = 10  # for people; JSON has all
@@ -16,9 +15,7 @@ def feature_lines(features: Sequence[FeatureState], names: Names) -> Iterator[st
     for feature in features:
         line = f"feature    {feature.name} ({feature.purpose}): {feature.state}"
         if feature.state == "off" and not feature.waits_for:
-            is_explicit = feature.name in (NEWEST_LOG, *(each.name for each in EXPLICIT_FEATURES))
-            cause = "`curve feature enable`" if is_explicit else "its first use"
-            line += f" until {cause}, which rules out a downgrade"
+            line += " until `curve feature enable`, which rules out a downgrade"
         yield line
         for server in feature.waits_for[:_SHOWN_MAX]:
             yield f"{_INDENT}waits for {names.told(_awaited(server))}"
