@@ -28,6 +28,29 @@ def found(cluster, code):
         return [each for each in client.health().findings if each.code == code]
 
 
+def test_a_dead_host_is_one_finding_until_it_is_back(tmp_path_factory):
+    running = RunningCluster(tmp_path_factory.mktemp("c"))
+    try:
+        running.describe(1, 4)
+        for number, host in enumerate(("a", "b", "c", "c"), 1):
+            running.configure(f"chunkserver-{number}", server=host)
+        running.start()
+        running.crash("chunkserver-3", "chunkserver-4")
+
+        def shown():
+            lines = running.run("health", json=False).stdout.splitlines()
+            return [line.partition(":")[0] for line in lines if line.startswith(("WARN ", "ERROR"))]
+
+        eventually(shown, holds=["WARN  host_down"].__eq__)
+        causes = [(e.cause_code, e.cause_subject) for e in found(running, "chunkserver_down")]
+        assert causes == [("host_down", "c")] * 2
+        running.launch("chunkserver-3")
+        eventually(shown, holds=["WARN  chunkserver_down"].__eq__)
+    finally:
+        running.run("down")
+        running.remove()
+
+
 def test_three_crashes_are_a_loop_and_restarts_are_not(own):
     for _ in range(3):
         own.crash("metaserver-1", "chunkserver-1")

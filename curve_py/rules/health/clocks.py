@@ -12,7 +12,7 @@ from statistics import median_low
 from typing import NamedTuple
 
 from curve_py.rules.health.findings import Draft, finding
-from curve_py.rules.health.remedies import Advice, do, investigate, otherwise
+from curve_py.rules.health.remedies import Advice, do, investigate, otherwise, wait
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import some, store_id
 from curve_py.types import CLOCK_WINDOW_MS, uuid_text
@@ -52,7 +52,20 @@ def judge_clocks(survey: Survey) -> Clocks:
         found.append(_skewed(leader.hostname, owner, ahead_ms, other))
         if refused := [each.subject for each in outvoting if _is_refused(each.ahead_ms)]:
             wrong |= dict.fromkeys([leader.grpc_address, *refused], leader.hostname)
+    if survey.status.clock_doubt:
+        found.append(_unconfirmed(leader.grpc_address, survey.status.clock_doubt))
     return Clocks(found, wrong)
+
+
+def _unconfirmed(leader: str, doubt: str) -> Draft:
+    return finding(
+        "clock_unconfirmed",
+        leader,
+        f"Volumes in the trash have expired by the clock of the leading metaserver {leader}, but "
+        f"are not purged. {doubt}",
+        do(investigate("check the clock of its machine, and correct it", leader)),
+        otherwise(wait("until the time is confirmed, or purge them with `curve trash purge`")),
+    )
 
 
 def _skews(survey: Survey) -> Iterator[_Skew]:

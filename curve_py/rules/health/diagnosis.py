@@ -37,7 +37,6 @@ from curve_py.rules.health.stalls import stall_findings
 from curve_py.rules.health.stores import store_findings
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.transfers import transfer_findings
-from curve_py.rules.health.trash import trash_findings
 from curve_py.rules.health.unreadable import unreadable_findings
 
 
@@ -93,7 +92,6 @@ def _findings(survey: Survey) -> Iterator[Draft]:
     yield from snapshot_findings(survey.status.snapshots)
     yield from policy_findings(survey.status.policy_troubles)
     yield from transfer_findings(survey.status.transfers)
-    yield from trash_findings(survey.status)
     yield from mirror_findings(survey.status.troubled_mirrors)
     if survey.shares:
         yield from share_findings(survey.shares, is_one_machine=survey.is_one_machine)

@@ -9,10 +9,9 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import Advice, do, investigate, placed, run
 from curve_py.rules.health.survey import Survey
-from curve_py.rules.health.wording import counted, host_of
+from curve_py.rules.health.wording import OWN_MACHINE, counted, host_of
 
 _WANTED = 3
-_OWN_MACHINE = {"127.0.0.1", "::1", "localhost"}
 
 
 def quorum_findings(survey: Survey) -> Iterator[Draft]:
@@ -23,7 +22,7 @@ def quorum_findings(survey: Survey) -> Iterator[Draft]:
     [(host, most)] = hosts.most_common(1)
     count = len(members)
     # Nothing can make a cluster on one machine outlast that machine.
-    is_spread = len({each.server for each in survey.stores}) > 1 and host not in _OWN_MACHINE
+    is_spread = len({each.server for each in survey.stores}) > 1 and host not in OWN_MACHINE
     # A single metaserver that was only moved to another host has one predecessor.
     has_shrunk = survey.status.former_metaserver_count >= _WANTED - 1
     if count == 2:
@@ -45,7 +44,7 @@ def quorum_findings(survey: Survey) -> Iterator[Draft]:
 def _remedy(survey: Survey, hosts: Counter[str]) -> Advice:
     """Leads to one metaserver on each of at least three hosts."""
     members = survey.status.leader.members
-    if hosts.keys() <= _OWN_MACHINE:
+    if hosts.keys() <= OWN_MACHINE:
         return do(investigate("add a third with `curve metaserver add`"))
     free = {host_of(each.data_address): each.server for each in survey.stores_up}
     names = sorted({name for host, name in free.items() if host not in hosts})

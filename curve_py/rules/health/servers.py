@@ -190,7 +190,8 @@ def server_findings(survey: Survey, clocks: Clocks) -> Iterator[Draft]:
         yield from _unheard(survey, clocks)
         return
     for host, servers in hosts.items():
-        if host and _is_down(host, servers, survey):
+        are_silent = all(_cause(each) == "silence" for each in servers)
+        if host and are_silent and _is_down(host, servers, survey):
             yield _host_down(host, servers)
 
 
@@ -270,11 +271,8 @@ def _is_down(host: str, servers: Sequence[_Server], survey: Survey) -> bool:
     """One silent process says nothing about its host, and one that is heard shows that it runs."""
     troubles = (each for each in survey.status.device_troubles if each.node_id == host)
     is_agent_silent = any(each.kind == DeviceTrouble.KIND_SILENT for each in troubles)
-    heard = {each.node_id for each in survey.shares.servers_up} if survey.shares else set()
-    if survey.gateways:
-        heard |= {each.name for each in survey.gateways.gateways if each.state == "up"}
-    are_silent = all(_cause(each) == "silence" for each in servers)
-    return are_silent and len(servers) + is_agent_silent > 1 and host not in heard
+    is_heard = any(each.is_host_heard for each in survey.stores if each.server == host)
+    return len(servers) + is_agent_silent > 1 and not is_heard
 
 
 def _host_down(host: str, servers: Sequence[_Server]) -> Draft:

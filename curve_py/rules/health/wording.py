@@ -9,6 +9,7 @@ from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import Advice, RemedyStep, investigate, placed, run
 from curve_py.types import uuid_text
 
+OWN_MACHINE = {"127.0.0.1", "::1", "localhost"}
 _NAMES_MAX = 5
 
 
@@ -37,7 +38,7 @@ def host_of(address: str) -> str:
 
 def is_own_machine(address: str) -> bool:
     """Only `curve up` makes servers listen on such an address."""
-    return host_of(address) in ("127.0.0.1", "::1", "localhost")
+    return host_of(address) in OWN_MACHINE
 
 
 def in_its_log(text: str, subject: str = "") -> RemedyStep:

@@ -133,7 +133,10 @@ class StatusCalls(Calls):
             )
         )
         hosts = {each.store_id: each.server for each in servers}
+        silent = {each.server for each in there if each.state != pb.CHUNKSERVER_STATE_UP}
+        heard_hosts = self._meta.instances.heard_nodes(silent, ()) if silent else {}
         for server in there:
+            server.is_host_heard = heard_hosts.get(server.server, False)
             hearing = {hosts[i] for i in witnesses.get(server.store_id, ()) if i in hosts}
             server.heard_on_servers.extend(sorted(hearing)[:_WITNESSES_MAX])
         usable_bytes = sum(each.capacity_bytes - unusable.get(each.store_id, 0) for each in there)

@@ -98,6 +98,7 @@ def test_a_server_of_one_machine_is_started_with_curve_up():
     ("store", "metaserver"),
     [
         ({"state": UP}, SILENT),
+        ({"is_host_heard": True}, SILENT),
         ({"heard_on_servers": ["h2"]}, SILENT),
         ({"maintenance_until_ms": 1}, SILENT),
         ({"disk_fault": {"kind": "KIND_ERROR"}}, SILENT),
