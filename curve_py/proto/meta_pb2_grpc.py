@@ -864,7 +864,7 @@ class MetaServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def StartEvents(self, request, context):
-        """Begins to record events in a cluster that was upgraded. CONFLICT: a metaserver is too old.
+        """Does nothing since version 0.6.0, whose leader always records events.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -167,8 +167,7 @@ class RoleGatekeeper:
         self._note(caller, text)
 
     def _note(self, caller: Caller, text: Text) -> None:
-        if self._replicator.state.events.is_recording:
-            self._refusals.note(event_of(text, caller))
+        self._refusals.note(event_of(text, caller))
 
     async def run(self) -> None:
         """Records the refusals until it is cancelled."""

@@ -27,7 +27,7 @@ def with_event(
 ) -> Command[object] | Recorded:
     """Returns the log entry for a command. `reason` is for a decision that carries none itself."""
     declared = declarations()[type(command)]
-    text = declared.event(state, command) if declared.event and state.events.is_recording else None
+    text = declared.event(state, command) if declared.event else None
     if text is None:
         return command
     is_asked = command.request_id or declared.asked

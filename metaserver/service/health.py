@@ -256,7 +256,6 @@ class Health:
         self.stalls = Stalls()
         self.lagging: frozenset[tuple[bytes, int]] = frozenset()  # set by LagWatch
         self.sync_orders = SyncOrders()
-        self.disk_classes: dict[bytes, str] = {}  # as reported, which the state may not have yet
         self.in_maintenance: frozenset[bytes] = (
             frozenset()
         )  # follows the state (follow_maintenance)
@@ -272,7 +271,6 @@ class Health:
         self._joined_at = {}
         self.fence_refused.clear()
         self.deleted_in_reach.clear()
-        self.disk_classes.clear()
         self.reverted.clear()
         self.went_on.clear()
         self._since = clock.monotonic()

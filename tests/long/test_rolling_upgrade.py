@@ -62,7 +62,7 @@ class MixedCluster(RunningCluster):
     def __init__(self, directory, programs):
         super().__init__(directory)
         self._programs = programs
-        self.old_curve("up", "--store-size", self.store_size)
+        self.old_curve("up", *() if directory.exists() else ("--store-size", self.store_size))
         described = self.local.directory.load()
         self.metaservers = {each.name: each.grpc_address for each in described.metaservers}
         self.chunkservers = {each.name: each.data_address for each in described.chunkservers}
@@ -107,7 +107,11 @@ class MixedCluster(RunningCluster):
 
 
 @pytest.fixture
-def mixed(tmp_path):
+def mixed(tmp_path, request):
+    """With a parameter, it has the stored data of that earlier release."""
+    if stored := getattr(request, "param", ""):
+        archive = ROOT / f"tests/cluster/released/cluster-{stored}.tar.xz"
+        subprocess.run(["tar", "--no-same-owner", "-xf", archive, "-C", tmp_path], check=True)
     programs = subprocess.check_output([ROOT / "tools/build-release", PREVIOUS], text=True)
     try:
         yield MixedCluster(tmp_path / "cluster", Path(programs.strip()))
@@ -175,6 +179,19 @@ def start_clients(mixed):
     load = OldClient(mixed, "busy")
     load.goes_on()
     return load, idle_writes
+
+
+@pytest.mark.parametrize("mixed", ["0.1.0"], indirect=True)
+def test_the_previous_release_follows_a_rise_to_the_floor_and_can_lead_again(mixed):
+    assert mixed.feature("pruning")[0] == "off"
+    for name in ("metaserver-1", "metaserver-2"):
+        mixed.restart(name)
+    while mixed.feature("pruning")[0] == "off":
+        mixed.restart("metaserver-3", old=True)  # it has led so far
+    eventually(lambda: mixed.feature("pruning")[0] == "on")
+    for name in ("metaserver-1", "metaserver-2"):
+        mixed.restart(name, old=True)
+    mixed.old_curve("snapshot", "create", "plain@downgraded")
 
 
 def test_health_names_a_downgrade_that_came_too_late(mixed):

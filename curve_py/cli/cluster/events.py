@@ -15,11 +15,6 @@ from curve_py.client import Cluster, Event
 from curve_py.durations import parse_duration
 from curve_py.types import EventKind
 
-_NOT_RECORDING = (
-    "This cluster records no events yet. `curve events --start` begins that, after which the "
-    "metaservers cannot be downgraded."
-)
-
 
 def run(
     text: Annotated[str, typer.Argument(help="List only events that mention this.")] = "",
@@ -31,7 +26,8 @@ def run(
     ] = "",
     limit: Annotated[int, typer.Option(min=1, help="List only the latest N.")] = 50,
     start: Annotated[
-        bool, typer.Option("--start", help="Begin recording events, if the cluster does not yet.")
+        bool,
+        typer.Option("--start", help="Not needed: a cluster always records events."),
     ] = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
@@ -47,7 +43,7 @@ def run(
         asdict(found),
         ("time", "action", "subject", "who", "details"),
         [_row(event) for event in reversed(found.events)],
-        empty="There are no such events." if found.recording else _NOT_RECORDING,
+        empty="There are no such events.",
     )
     if found.more:
         output.note("There are older events; a larger --limit shows them.")

@@ -55,7 +55,7 @@ class Attachments:
     ) -> AttachAnswer:
         """R12. Asked again with the same request id, it joins the attach that is under way."""
         volume = self._replicator.state.find_volume(command.name, command.volume_id)
-        if command.gateway:  # an older metaserver may be a member while nothing is exported
+        if command.gateway:
             self._replicator.require_leader()
             if volume is None or volume.volume_id not in self._replicator.state.exports:
                 raise FencedError("The volume is not exported on gateways.")

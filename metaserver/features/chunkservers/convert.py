@@ -48,7 +48,7 @@ def chunkserver_message(
         heartbeat_age_ms=health.age_ms(chunkserver.store_id),
         life=_LIVES[chunkserver.life],
         assigned_count=assigned,
-        disk_class=health.disk_classes.get(chunkserver.store_id, chunkserver.disk_class),
+        disk_class=chunkserver.disk_class,
         maintenance_until_ms=chunkserver.maintenance_until_ms,
         shared_disk=chunkserver.shared_disk,
         endangered_count=len(health.reverted.get(chunkserver.store_id, ())),

@@ -96,8 +96,9 @@ class ChunkserverCalls(Calls):
         self._meta.require_cluster(request.cluster_id)
         await self._replicator.hear_witness(request.metadata_progress)
         self._foreign_stores.check(self._state, offered, request.copyset_ids)
-        chunkserver = await self._register(offered)
+        await self._register(offered)
         await hear_disk_class(self._meta, request.store_id, request.disk_class)
+        chunkserver = self._state.chunkservers[request.store_id]
         if request.reverted:
             await self._marks.admit_reverted(request.store_id, went_on=request.went_on)
         return pb.RegisterChunkserverResponse(

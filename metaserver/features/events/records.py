@@ -76,11 +76,6 @@ class EventTable:
         self.last: Event | None = None
         self.last_turn: Event | None = None  # is kept however many events follow
 
-    @property
-    def is_recording(self) -> bool:
-        """The first event starts the recording, and shows that all metaservers can read events."""
-        return self.last is not None
-
     def append(self, event: Event, log_version: int = LOG_0_1) -> None:
         self.put(replace(event, event_id=self.last.event_id + 1 if self.last else 1), log_version)
 

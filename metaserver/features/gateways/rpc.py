@@ -1,8 +1,4 @@
-"""The RPCs about gateways and their exports.
-
-A command about an export enters the log only after a gateway has registered, so that a mistyped
-request does not rule out a downgrade.
-"""
+"""The RPCs about gateways and their exports."""
 
 from __future__ import annotations
 

@@ -58,7 +58,6 @@ class MirrorCalls(MirrorCallsBase):
     _shares: Shares
 
     async def _mirror(self, name: str) -> Mirror:
-        """It also keeps commands about mirrors out of a log that older metaservers read."""
         return need_mirror(await self._replicator.read_barrier(), name)
 
     def _message(self, name: str) -> pb.Mirror:

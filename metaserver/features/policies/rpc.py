@@ -63,13 +63,13 @@ class PolicyCalls(Calls):
 
     @rpc(PROVISIONERS, POLICY)
     async def DeletePolicy(self, request: pb.PolicyRequest, _: Any) -> Empty:
-        await self._meta.change(DeletePolicy(await self._checked_id(request), request.name))
+        await self._meta.change(DeletePolicy(request_id_of(request.header), request.name))
         await self._keeper.cover()
         return Empty()
 
     @rpc(PROVISIONERS, POLICY)
     async def RunPolicy(self, request: pb.PolicyRequest, _: Any) -> pb.Policy:
-        request_id = await self._checked_id(request)
+        request_id = request_id_of(request.header)
         await self._keeper.cover()
         await self._meta.change(RunPolicy(request_id, clock.now_ms(), request.name))
         return await self._message(need_policy(self._state, request.name))
@@ -83,19 +83,11 @@ class PolicyCalls(Calls):
         return await self._set_paused(request, paused=False)
 
     async def _set_paused(self, request: pb.PolicyRequest, *, paused: bool) -> pb.Policy:
-        """A request that changes nothing must not raise the version of the log."""
-        request_id = await self._checked_id(request)
-        if need_policy(self._state, request.name).paused != paused:
+        request_id, state = request_id_of(request.header), await self._replicator.read_barrier()
+        if need_policy(state, request.name).paused != paused:
             await self._meta.change(PausePolicy(request_id, clock.now_ms(), request.name, paused))
         await self._keeper.cover()
         return await self._message(need_policy(self._state, request.name))
-
-    async def _checked_id(self, request: pb.PolicyRequest) -> bytes:
-        """A mistyped name must not raise the version of the log."""
-        request_id, state = request_id_of(request.header), await self._replicator.read_barrier()
-        if request_id not in state.remembered:
-            need_policy(state, request.name)
-        return request_id
 
     @rpc(VIEWERS, POLICY)
     async def ListPolicies(self, request: pb.ListPoliciesRequest, _: Any) -> pb.PolicyList:

@@ -21,7 +21,6 @@ from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME
 from metaserver.features.access.records import KeyRecord
-from metaserver.features.chunkservers.disk_classes import record_disk_classes
 from metaserver.features.pools import commands
 from metaserver.features.pools.commands import CreatePool, DeletePool, UpdatePool, updated_pool
 from metaserver.features.pools.duties import Pools
@@ -66,7 +65,7 @@ def failure_domain_of(text: str) -> FailureDomain | None:
 
 
 def _checked(state: MetaState, command: UpdatePool) -> Pool:
-    """An update that will be refused must not begin an agreement."""
+    """The pool as the update would leave it. Raises CurveError."""
     try:
         return updated_pool(state, command)
     except RefusedError as error:
@@ -102,7 +101,6 @@ class PoolCalls(Calls):
         locality = locality_of(request.locality)
         if not request.accept_risk:
             check_enough_replicas(unplaced.name, unplaced.replica_count)
-        await self._prepare(unplaced.settings)
         await self._revoke_keys_if_missing(unplaced.name)  # A deletion may have left some.
         pool = await self._pools.create(unplaced, request.copyset_count, domain, locality)
         return self._pool_message(pool.pool_id)
@@ -131,7 +129,6 @@ class PoolCalls(Calls):
             tuple(field.name for field, _ in request.settings.ListFields()),
         )
         locality = locality_of(request.locality)
-        await self._prepare(command.settings)
         if request.replica_count or request.failure_domain:
             command = await self._with_protection(command, request)
         if locality:
@@ -164,12 +161,6 @@ class PoolCalls(Calls):
             self._meta.health.check_heard(disk.store_id for disk in state.disks_for(after))
             check_space(state, self._meta.health.live(), after)
         return changed
-
-    async def _prepare(self, settings: PoolSettings) -> None:
-        if settings.disk_class:  # a new leader must first hear the classes that are not recorded
-            stores = (await self._replicator.read_barrier()).chunkservers
-            self._meta.health.check_heard(stores)
-            await record_disk_classes(self._meta, stores)
 
     @rpc(CLUSTER_ADMINS)
     async def DeletePool(self, request: pb.DeletePoolRequest, _: Any) -> pb.DeletePoolResponse:

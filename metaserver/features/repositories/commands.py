@@ -159,20 +159,16 @@ class DeleteRepository(Command[Done]):
     DeleteRepository, NOTHING, fates.REPOSITORIES, lambda _, c: Text("repository.delete", c.name)
 )
 def delete_repository(state: MetaState, command: DeleteRepository) -> Done:
-    check_unused(state, command.name)
-    del state.repositories[command.name]
-    state.next_version()
-    return Done(changed=True)
-
-
-def check_unused(state: MetaState, name: str) -> None:
-    need_repository(state, name)
+    name = need_repository(state, command.name).name
     if user := next(users(state, name), None):
         raise RefusedError(
             Reason.CONFLICT,
             f"Repository '{name}' is in use by {user}.",
             f"`curve repository show {name}` lists its users. Remove them first.",
         )
+    del state.repositories[name]
+    state.next_version()
+    return Done(changed=True)
 
 
 def users(state: MetaState, name: str) -> Iterator[str]:

@@ -101,9 +101,7 @@ class RepositoryCalls(Calls):
 
     @rpc(CLUSTER_ADMINS)
     async def DeleteRepository(self, request: pb.RepositoryRequest, _: Any) -> Empty:
-        request_id, state = request_id_of(request.header), await self._replicator.read_barrier()
-        if request_id not in state.remembered:  # a mistyped name must not raise the log's version
-            commands.check_unused(state, request.name)
+        request_id = request_id_of(request.header)
         await self._meta.change(commands.DeleteRepository(request_id, request.name))
         return Empty()
 

@@ -95,10 +95,8 @@ class MetadataRestore:
                 _log.info("the backup differs", extra={"kind": each.kind, "text": each.text})
             if not order.dry_run:
                 state.restoration, state.roster = report, self._listed.roster
-                if state.events.is_recording:
-                    state.events.append(
-                        event_of(Text("metadata.restore"), caller.get()), state.log_version
-                    )
+                event = event_of(Text("metadata.restore"), caller.get())
+                state.events.append(event, state.log_version)
                 commands = await asyncio.to_thread(list, commands_of(state))
                 del state  # the commands build a second one
                 await self._replicator.seed(commands)

@@ -146,7 +146,6 @@ class ShareCalls(Calls):
         return self._detailed(_find(self._state, "", request.volume_id))
 
     async def _need_share(self, volume_id: int) -> None:
-        """A wrong id must not raise the version of the log, which rules out a downgrade."""
         _find(await self._replicator.read_barrier(), "", volume_id)
 
     async def _is_share(self, volume_id: int) -> bool:

@@ -1,8 +1,4 @@
-"""The RPCs about snapshots and schedules.
-
-Invariant: no command about snapshots enters the log before the cluster has agreed to layers,
-because older metaservers stop at it.
-"""
+"""The RPCs about snapshots and schedules."""
 
 from __future__ import annotations
 

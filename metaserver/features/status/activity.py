@@ -91,7 +91,7 @@ class ActivityMeter:
         counters: dict[bytes, pb.IoCounters] = {}
 
         async def take(store: Chunkserver) -> None:
-            with contextlib.suppress(UnreachableError):  # also if it is too old
+            with contextlib.suppress(UnreachableError):
                 async with self._calls:
                     counters[store.store_id] = await self._take_counters(store)
 

@@ -151,7 +151,7 @@ class VolumeCalls(Calls):
     @rpc(PROVISIONERS, VOLUME)
     async def SetSectorSize(self, request: pb.SetSectorSizeRequest, _: Any) -> pb.Volume:
         request_id = request_id_of(request.header)
-        volume = await self._volume_of(request)  # a mistyped name must not begin the agreement
+        volume = await self._volume_of(request)
         if parse_device_sector(request.sector_bytes or SECTOR_BYTES) == volume.sector_bytes:
             return self._volume_message(volume)
         sector_bytes = request.sector_bytes or SECTOR_BYTES
@@ -162,7 +162,7 @@ class VolumeCalls(Calls):
     @rpc(PROVISIONERS, VOLUME)
     async def LabelVolume(self, request: pb.LabelVolumeRequest, _: Any) -> pb.Volume:
         request_id = request_id_of(request.header)
-        await self._volume_of(request)  # a mistyped name must not raise the version of the log
+        check_reference(request.name, request.volume_id)
         put, remove = tuple(sorted(request.labels.items())), tuple(request.remove)
         if both := request.labels.keys() & remove:
             raise InvalidError(f"The label {min(both)!r:.80} is both set and removed.", "Do one.")
@@ -178,7 +178,6 @@ class VolumeCalls(Calls):
         if not request.force:
             remedy = "Unmount it there first; --force deletes it all the same."
             await self._check_unmounted(request.name, request.volume_id, remedy)
-        # Without any trash, the command keeps the form that older metaservers read.
         has_trash = any(p.settings.trash_seconds for p in self._state.pools.values())
         result = await self._meta.change(
             DeleteVolume(

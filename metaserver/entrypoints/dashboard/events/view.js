@@ -5,12 +5,11 @@ import { moment } from "../format.js";
 import { html, useState } from "../libraries.js";
 import { usePoll } from "../poll.js";
 import { eventsLink } from "../route.js";
-import { Badge, Problem, Remedy } from "../widgets/indicators.js";
+import { Badge, Problem } from "../widgets/indicators.js";
 import { Table } from "../widgets/layout.js";
 import { Search } from "../widgets/search.js";
 
 const KINDS = { "": "All kinds", change: "Changes", refusal: "Refusals", decision: "Decisions" };
-const NOT_RECORDING = "This cluster records no events yet. Begin with `curve events --start`.";
 
 const twoLines = (first, second) => html`${first}<div class="muted">${second}</div>`;
 const origin = ({ key, address }) => (key ? `key ${key}, ${address}` : address);
@@ -61,6 +60,5 @@ export function Events({ query }) {
         </nav>
       </header>
       <${Table} columns=${COLUMNS} rows=${page?.events} id="event_id" empty="No event matches." />
-      ${page?.recording === false && html`<${Remedy} text=${NOT_RECORDING} />`}
     </div>`;
 }

@@ -20,15 +20,6 @@ DAMAGED_MAX = 1000
 _TOKENS_MAX = 128  # of one volume, for its schedules and their earlier repositories
 
 
-def update_damaged(table: dict[str, DamagedBackup], command: NoteBackupDamage) -> None:
-    for backup in (*command.intact, *(each.backup for each in command.damaged)):
-        table.pop(backup, None)
-    table.update({each.backup: each for each in command.damaged})
-    # Marked backups are forgotten first, because their repositories still know.
-    for each in sorted(table.values(), key=lambda each: not each.marked)[:-DAMAGED_MAX]:
-        del table[each.backup]
-
-
 @since(LOG_0_3)
 @dataclass(frozen=True, slots=True)
 class NoteBackupDamage(Command[Done]):
@@ -45,7 +36,13 @@ def _found(state: MetaState, command: NoteBackupDamage) -> Text | None:
 
 @handles(NoteBackupDamage, NOTHING, fates.DAMAGE, _found)
 def note_damage(state: MetaState, command: NoteBackupDamage) -> Done:
-    update_damaged(state.damaged_backups, command)
+    table = state.damaged_backups
+    for backup in (*command.intact, *(each.backup for each in command.damaged)):
+        table.pop(backup, None)
+    table.update({each.backup: each for each in command.damaged})
+    # Marked backups are forgotten first, because their repositories still know.
+    for each in sorted(table.values(), key=lambda each: not each.marked)[:-DAMAGED_MAX]:
+        del table[each.backup]
     state.next_version()
     return Done(changed=True)
 

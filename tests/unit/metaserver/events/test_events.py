@@ -16,7 +16,7 @@ from metaserver.domain.state_file import Capture, restore
 from metaserver.features.attachments.commands.publications import RegisterNode
 from metaserver.features.events.records import EVENTS_PER_KIND_MAX, Event
 from metaserver.features.volumes.commands.lifecycle import DeleteVolume
-from metaserver.service.event_origin import classified, with_event
+from metaserver.service.event_origin import classified
 
 REGISTER = RegisterNode(b"r" * 16, 1, "node-a", "")
 
@@ -34,13 +34,6 @@ DESCRIBED = [kind for kind, declared in declarations().items() if declared.event
 def test_a_command_about_unknown_things_can_be_described(kind, data):
     text = declarations()[kind].event(MetaState(), data.draw(strategies.builds(kind)))
     assert text is None or all(isinstance(part, str) for part in text)
-
-
-def test_the_log_stays_readable_for_old_metaservers_until_recording_starts():
-    state = MetaState()
-    assert with_event(state, REGISTER, "") is REGISTER
-    apply(state, EventKind.DECISION)
-    assert with_event(state, REGISTER, "").event.subject == "node-a"
 
 
 def test_a_retried_request_has_one_event():
