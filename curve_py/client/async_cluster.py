@@ -175,7 +175,7 @@ class AsyncCluster(AsyncConnection):
         )
 
     async def start_events(self) -> None:
-        """Begins to record events in an upgraded cluster, which rules out its downgrade."""
+        """Not needed: a cluster always records events."""
         from curve_py.client.events.operations import start_events
 
         await run_async(self.client, start_events())

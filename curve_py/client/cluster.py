@@ -174,7 +174,7 @@ class Cluster(Connection):
         return run(self.client, list_events(search, kind, since_ms, before_event_id, limit))
 
     def start_events(self) -> None:
-        """Begins to record events in an upgraded cluster, which rules out its downgrade."""
+        """Not needed: a cluster always records events."""
         from curve_py.client.events.operations import start_events
 
         run(self.client, start_events())

@@ -16,7 +16,6 @@ from harness.cluster import RunningCluster, processes_of
 from harness.loads import verifying_client
 from harness.loads.verifying_client import verified_writes
 from harness.paths import ROOT
-from harness.releases import PREVIOUS
 from harness.wait import eventually
 
 from curve_py.client.chunkservers.stops import end_turn, request_stop
@@ -24,7 +23,7 @@ from curve_py.client.core.calls import run
 from curve_py.local.processes import clean_environment, console_script
 from curve_py.proto.meta_pb2 import STOP_NEED_ALL
 from curve_py.records.chunkservers import store_id_bytes
-from curve_py.version import VERSION
+from curve_py.version import FLOOR_VERSION, VERSION
 
 BOUND_SECONDS = 120
 
@@ -112,7 +111,7 @@ def mixed(tmp_path, request):
     if stored := getattr(request, "param", ""):
         archive = ROOT / f"tests/cluster/released/cluster-{stored}.tar.xz"
         subprocess.run(["tar", "--no-same-owner", "-xf", archive, "-C", tmp_path], check=True)
-    programs = subprocess.check_output([ROOT / "tools/build-release", PREVIOUS], text=True)
+    programs = subprocess.check_output([ROOT / "tools/build-release", FLOOR_VERSION], text=True)
     try:
         yield MixedCluster(tmp_path / "cluster", Path(programs.strip()))
     finally:

@@ -3,6 +3,7 @@
 import asyncio
 
 import pytest
+from harness.releases import RELEASES
 from harness.wait import eventually_async
 
 from curve_py.client.core.calls import run_async
@@ -13,6 +14,7 @@ from curve_py.features import STORE_FORMATS
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.gateway_pb2 import GatewayHeartbeatRequest
 from curve_py.proto.snapshot_pb2 import CloneVolumeRequest
+from curve_py.version import FLOOR_VERSION, VERSION
 from metaserver.adapters import log_version
 from metaserver.domain import machine
 from metaserver.domain.cluster import CompleteUpgrade
@@ -258,3 +260,7 @@ def test_the_agreements_of_old_logs_replay():
     ]:
         machine.apply(state, encode_command(command))
         assert restore(Capture(state).slices()).agreement == expected
+
+
+def test_the_floor_is_the_previous_release():
+    assert [each for each in RELEASES if each != VERSION][-1] == FLOOR_VERSION
