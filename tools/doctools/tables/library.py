@@ -93,7 +93,7 @@ def _shown(default: object) -> object:
 
 def _not_awaited() -> str:
     plain, iterated = [], []
-    for class_name in sorted(name for name in client.__all__ if name.startswith("Async")):
+    for class_name in sorted(name for name in vars(client)["__all__"] if name.startswith("Async")):
         for name, member in _members(getattr(client, class_name)).items():
             if isinstance(member, property) or inspect.iscoroutinefunction(member):
                 continue

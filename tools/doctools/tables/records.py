@@ -25,7 +25,7 @@ from doctools.markdown import code, prose, table
 
 
 def blocks() -> dict[str, str]:
-    exported = [getattr(client, name) for name in client.__all__]
+    exported = [getattr(client, name) for name in vars(client)["__all__"]]
     others = [BackupInfo, MetadataBackupInfo, ScrubInfo, UnreachableStore]
     kinds = [kind for kind in (*exported, *others) if _is_record(kind)]
     for kind in kinds:  # The list grows by the records that its members contain.
