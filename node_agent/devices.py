@@ -87,7 +87,7 @@ class Devices:
         device_type: str = "auto",
         read_ahead_bytes: int | None = None,
     ) -> None:
-        self._cluster, self._identity = cluster, identity
+        self._cluster = cluster
         self._attachments = Attachments(cluster, identity)
         self._records, self._holder = records, holder
         self._device_type = device_type  # where a request names none

@@ -28,7 +28,6 @@ from curve_py.errors import BusyError, CurveIoError, UnsupportedError
 from curve_py.linux import block_device
 from curve_py.linux.read_ahead import KERNEL_BYTES, set_read_ahead
 
-MAJOR = 43
 # How long a request waits for a connection before it fails. One that was sent already has no limit.
 DEAD_CONNECTION_SECONDS = 600
 

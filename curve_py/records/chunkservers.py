@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from curve_py.errors import InvalidError
 from curve_py.features import feature_names
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.by_name import record_from
 from curve_py.types import uuid_bytes, uuid_text
 
 
@@ -88,36 +89,21 @@ class ChunkserverInfo:
 def chunkserver_info(message: pb.Chunkserver) -> ChunkserverInfo:
     usage = message.usage
     is_up = message.state == pb.CHUNKSERVER_STATE_UP
-    return ChunkserverInfo(
+    return record_from(
+        ChunkserverInfo,
+        message,
         store_id=uuid_text(message.store_id),
         state=CHUNKSERVER_STATES.get(message.state, "unknown"),
-        data_address=message.data_address,
-        admin_address=message.admin_address,
-        http_address=message.http_address,
-        zone=message.zone,
-        server=message.server,
-        hostname=message.hostname,
-        pid=message.pid,
         capacity_bytes=usage.capacity_bytes or message.capacity_bytes,
         used_bytes=usage.used_bytes,
         reserved_bytes=usage.reserved_bytes,
         wal_capacity_bytes=usage.wal_capacity_bytes,
         wal_used_bytes=usage.wal_used_bytes,
-        replica_count=message.replica_count,
         leader_count=message.leader_count if is_up else 0,  # its last report is out of date
-        heartbeat_age_ms=message.heartbeat_age_ms,
         life=_CHUNKSERVER_LIVES.get(message.life, "in_service"),
-        assigned_count=message.assigned_count,
-        failure=message.failure,
-        version=message.version,
-        io_path=message.io_path,
         features_supported=feature_names(message.features.supported),
         features_enabled=feature_names(message.features.enabled),
-        disk_class=message.disk_class,
-        shared_disk=message.shared_disk,
-        maintenance_until_ms=message.maintenance_until_ms,
         unfit=message.unfitness.cause if is_up else "",
-        growth_obstacle=message.growth_obstacle,
     )
 
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from curve_py.nvme import connect_command
 from curve_py.proto import gateway_pb2 as pb
+from curve_py.records.by_name import record_from
 
 _PATH_STATES = {
     pb.PATH_STATE_DOWN: "down",
@@ -94,26 +95,14 @@ class GatewayList:
 
 
 def export_info(message: pb.Export) -> ExportInfo:
-    return ExportInfo(
-        volume_id=message.volume_id,
-        name=message.name,
-        uuid=message.uuid,
-        nqn=message.nqn,
-        size_bytes=message.size_bytes,
-        read_only=message.read_only,
-        any_host=message.any_host,
+    return record_from(
+        ExportInfo,
+        message,
         hosts=tuple(
             ExportHostInfo(h.nqn, h.has_key, h.has_controller_key, h.read_only, h.node_id)
             for h in message.hosts
         ),
         paths=tuple(map(_path_info, message.paths)),
-        active=message.active,
-        failovers=message.failovers,
-        published=message.published,
-        pinned=message.pinned,
-        ready=message.ready,
-        problem=message.problem,
-        lost_hosts=tuple(message.lost_hosts),
         rival_hosts=tuple(RivalHostsInfo(h.nqn, tuple(h.addresses)) for h in message.rival_hosts),
     )
 
@@ -125,11 +114,4 @@ def _path_info(path: pb.ExportPath) -> ExportPathInfo:
 
 
 def gateway_info(message: pb.Gateway) -> GatewayInfo:
-    return GatewayInfo(
-        message.name,
-        message.address,
-        message.state,
-        message.export_count,
-        message.active_count,
-        message.version,
-    )
+    return record_from(GatewayInfo, message)

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from curve_py.proto import mirror_pb2 as pb
+from curve_py.records.by_name import record_from
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,34 +62,16 @@ OnMirror = Callable[[MirrorInfo], None]
 
 
 def mirror_info(message: pb.Mirror) -> MirrorInfo:
-    return MirrorInfo(
-        name=message.name,
-        role=message.role,
-        state=message.state,
+    return record_from(
+        MirrorInfo,
+        message,
         url=message.target.url,
         encrypted=bool(message.target.recipient),
-        every_seconds=message.every_seconds,
-        pool=message.pool,
         lag_seconds=message.lag_ms / 1000,
-        synced_at_ms=message.synced_at_ms,
-        round=message.round,
-        round_at_ms=message.round_at_ms,
-        peer_role=message.peer_role,
-        peer_cluster=message.peer_cluster,
-        problem=message.problem,
-        remedy=message.remedy,
-        is_busy=message.is_busy,
-        size_bytes=message.size_bytes,
-        done_bytes=message.done_bytes,
-        volume_count=message.volume_count,
         volumes=tuple(
             MirrorVolumeInfo(m.name, m.volume_id, m.size_bytes, m.is_share, m.snapshot)
             for m in message.members
         ),
-        kept_as=message.kept_as,
         lag_known=bool(message.synced_at_ms) and not message.lag_unknown,
         missing=tuple(f"{each.problem} {each.remedy}" for each in message.gaps),
-        former=tuple(message.former),
-        peer_round=message.peer_round,
-        mirror_id=message.mirror_id,
     )

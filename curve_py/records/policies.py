@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 
 from curve_py.proto import policy_pb2 as pb
+from curve_py.records.by_name import record_from
 from curve_py.records.transfers import BackupPlan, Deletions, backup_plan, deletions
 
 PROTECTION_STATES = ("unprotected", "failing", "snapshots_only", "pending", "protected")
@@ -84,37 +85,20 @@ def policy_trouble(message: pb.PolicyTrouble) -> PolicyTrouble:
 
 def policy_info(message: pb.Policy) -> PolicyInfo:
     daily = re.fullmatch(r"([0-9]+) ([0-9]+) \* \* \*", message.cron)
-    return PolicyInfo(
-        name=message.name,
+    return record_from(
+        PolicyInfo,
+        message,
         pools=tuple(message.selector.pools),
         namespaces=tuple(message.selector.namespaces),
         labels=tuple(message.selector.labels),
         at=f"{int(daily[2]):02}:{int(daily[1]):02}" if daily else "",
-        cron=message.cron,
         every_seconds=0 if message.cron else message.every_seconds,
-        time_zone=message.time_zone,
-        keep=message.keep,
         backup=backup_plan(message.backup, message.every_seconds, 0, message.keep),
-        verify_every_seconds=message.verify_every_seconds,
-        owner=message.owner,
-        key_pool=message.key_pool,
-        paused=message.paused,
-        managed_by=message.managed_by,
-        next_at_ms=message.next_at_ms,
-        ran_at_ms=message.ran_at_ms,
-        volume_count=message.volume_count,
         troubles=tuple(map(policy_trouble, message.troubles)),
-        paused_by_user=message.paused_by_user,
         deletions=deletions(message.deletions),
-        revision=message.revision,
     )
 
 
 def protection_page(message: pb.ProtectionList) -> ProtectionPage:
-    def row(each: pb.VolumeProtection) -> VolumeProtection:
-        values = {field.name: getattr(each, field.name) for field in fields(VolumeProtection)}
-        values.update(policies=tuple(each.policies), schedules=tuple(each.schedules))
-        return VolumeProtection(**values)
-
-    rows = tuple(map(row, message.volumes))
+    rows = tuple(record_from(VolumeProtection, each) for each in message.volumes)
     return ProtectionPage(rows, dict(message.counts), message.now_ms, message.next or None)

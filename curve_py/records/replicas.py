@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from curve_py.proto import common_pb2 as common
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.by_name import record_from
 from curve_py.records.chunkservers import CHUNKSERVER_STATES
 from curve_py.records.transfers import TransferInfo, transfer_info
 from curve_py.types import copyset_text, uuid_text
@@ -139,27 +140,22 @@ def _replica_info(message: pb.CopysetReplica) -> ReplicaInfo:
         role = common.ReplicaRole.Name(report.role).removeprefix("REPLICA_ROLE_").lower()
     if role == "leader" and message.state != pb.CHUNKSERVER_STATE_UP:
         role = "unknown"  # its last report is out of date
-    return ReplicaInfo(
-        uuid_text(message.store_id),
-        message.data_address,
-        CHUNKSERVER_STATES.get(message.state, "unknown"),
-        role,
-        report.term,
-        report.commit_index,
-        report.applied_index,
-        report.last_index,
-        message.lag_entries,
+    return record_from(
+        ReplicaInfo,
+        report,
+        store_id=uuid_text(message.store_id),
+        data_address=message.data_address,
+        state=CHUNKSERVER_STATES.get(message.state, "unknown"),
+        role=role,
+        lag_entries=message.lag_entries,
     )
 
 
 def recovery_info(message: pb.RecoveryProgress) -> RecoveryInfo:
-    return RecoveryInfo(
-        running=message.running,
-        queued=message.queued,
-        left_bytes=message.left_bytes,
-        bytes_per_second=message.bytes_per_second,
+    return record_from(
+        RecoveryInfo,
+        message,
         seconds_left=message.seconds_left if message.HasField("seconds_left") else None,
-        notes=tuple(message.notes),
     )
 
 
@@ -181,21 +177,14 @@ def _task_info(message: pb.Task) -> TaskInfo:
         step = "cancelled" if message.cancelled else "done"
     else:
         step = pb.MoveStep.Name(message.step).removeprefix("MOVE_STEP_").lower()
-    return TaskInfo(
+    return record_from(
+        TaskInfo,
+        message,
         task_id=message.id,
         copyset=copyset_text(message.copyset_id),
         source_store_id=uuid_text(message.source),
-        source_address=message.source_address,
         target_store_id=uuid_text(message.target),
-        target_address=message.target_address,
         reason=pb.MoveReason.Name(message.reason).removeprefix("MOVE_REASON_").lower(),
-        why=message.why,
         step=step,
-        size_bytes=message.size_bytes,
-        done_bytes=message.done_bytes,
-        started_at_ms=message.started_at_ms,
-        ended_at_ms=message.ended_at_ms,
-        cancelled=message.cancelled,
         seconds_left=message.seconds_left if message.HasField("seconds_left") else None,
-        waits_for=message.waits_for,
     )

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 
 from curve_py.proto.repository_pb2 import NamedRepository
+from curve_py.records.by_name import record_from
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,6 +25,4 @@ class RepositoryInfo:
 
 
 def repository_info(message: NamedRepository) -> RepositoryInfo:
-    values = {each.name: getattr(message, each.name) for each in fields(RepositoryInfo)}
-    values["users"] = tuple(message.users)
-    return RepositoryInfo(**values)
+    return record_from(RepositoryInfo, message)

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from curve_py.proto import share_pb2 as pb
+from curve_py.records.by_name import record_from
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,44 +119,23 @@ class ShareList:
 def share_info(message: pb.Share) -> ShareInfo:
     report = message.report
     used = {usage.directory_id: usage.used_bytes for usage in report.directories}
-    return ShareInfo(
-        volume_id=message.volume_id,
-        name=message.name,
-        uuid=message.uuid,
+    return record_from(
+        ShareInfo,
+        message,
         pool=message.pool_name,
-        size_bytes=message.size_bytes,
-        labels=dict(message.labels),
-        created_at_ms=message.created_at_ms,
         state=pb.ShareState.Name(message.state).removeprefix("SHARE_STATE_").lower(),
-        problem=message.problem,
         warning=report.warning,
         settled=_is_settled(message),
-        server=message.server,
-        server_address=message.server_address,
-        floating_address=message.floating_address,
-        port=message.port,
-        allowed_networks=tuple(message.allowed_networks),
-        takeovers=message.takeovers,
-        usage=_usage(report) if report.total_bytes else None,
+        usage=record_from(ShareUsage, report) if report.total_bytes else None,
         mounted_from=tuple(report.mounted_from),
-        client_count=message.client_count,
-        directory_count=message.directory_count,
-        clients=tuple(map(_client_info, message.clients)),
+        clients=tuple(record_from(ShareClientInfo, each) for each in message.clients),
         directories=tuple(_directory_info(each, used.get(each.id)) for each in message.directories),
-        stranded_mounts=tuple(message.stranded_mounts),
     )
 
 
 def share_server_info(message: pb.ShareServer) -> ShareServerInfo:
     alive = "leaving" if message.leaving else "up"
-    return ShareServerInfo(
-        node_id=message.node_id,
-        address=message.address,
-        state=alive if message.up else "down",
-        share_count=message.share_count,
-        heartbeat_age_ms=message.heartbeat_age_ms,
-        version=message.version,
-    )
+    return record_from(ShareServerInfo, message, state=alive if message.up else "down")
 
 
 def _is_settled(message: pb.Share) -> bool:
@@ -168,36 +148,12 @@ def _is_settled(message: pb.Share) -> bool:
     )
 
 
-def _usage(report: pb.ShareReport) -> ShareUsage:
-    return ShareUsage(
-        total_bytes=report.total_bytes,
-        used_bytes=report.used_bytes,
-        available_bytes=report.available_bytes,
-        total_inodes=report.total_inodes,
-        used_inodes=report.used_inodes,
-        enforces_sizes=report.enforces_sizes,
-    )
-
-
-def _client_info(message: pb.ShareClient) -> ShareClientInfo:
-    return ShareClientInfo(
-        node_id=message.node_id,
-        directory_id=message.directory_id,
-        read_only=message.read_only,
-        single_node=message.single_node,
-        address=message.address,
-    )
-
-
 def _directory_info(message: pb.ShareDirectory, used_bytes: int | None) -> ShareDirectoryInfo:
     present = "ready" if message.ready else "pending"
-    return ShareDirectoryInfo(
+    return record_from(
+        ShareDirectoryInfo,
+        message,
         directory_id=message.id,
-        name=message.name,
-        size_bytes=message.size_bytes,
         used_bytes=used_bytes,
-        enforce_size=message.enforce_size,
-        keep=message.keep,
         state="deleting" if message.deleting else present,
-        labels=dict(message.labels),
     )

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from curve_py.proto import snapshot_pb2 as pb
+from curve_py.records.by_name import record_from
 from curve_py.records.transfers import BackupPlan, Deletions, backup_plan, deletions
 from curve_py.types import POLICY_MARK
 
@@ -56,34 +57,22 @@ def is_snapshot_name(name: str) -> bool:
 
 
 def snapshot_info(message: pb.Snapshot) -> SnapshotInfo:
-    return SnapshotInfo(
+    return record_from(
+        SnapshotInfo,
+        message,
         snapshot_id=message.id,
-        name=message.name,
-        volume_id=message.volume_id,
-        volume_deleted=message.volume_deleted,
-        uuid=message.uuid,
         pool=message.pool_name,
-        size_bytes=message.size_bytes,
-        created_at_ms=message.created_at_ms,
-        labels=dict(message.labels),
-        group=message.group,
-        schedule=message.schedule,
-        of_share=message.of_share,
-        clone_count=message.clone_count,
-        attachment_count=message.attachment_count,
-        damaged=message.damaged,
         freed_bytes=message.freed_bytes if message.HasField("freed_bytes") else None,
     )
 
 
 def schedule_info(message: pb.SnapshotSchedule) -> ScheduleInfo:
-    return ScheduleInfo(
-        message.name,
-        message.every_seconds,
-        message.keep,
-        message.next_at_ms,
-        message.failure,
-        backup_plan(message.backup, message.every_seconds, message.backed_up_at_ms, message.keep),
-        message.name.partition(POLICY_MARK)[2],
-        deletions(message.deletions),
+    return record_from(
+        ScheduleInfo,
+        message,
+        backup=backup_plan(
+            message.backup, message.every_seconds, message.backed_up_at_ms, message.keep
+        ),
+        policy=message.name.partition(POLICY_MARK)[2],
+        deletions=deletions(message.deletions),
     )

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from curve_py.features import feature_names
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.by_name import record_from
 from curve_py.records.chunkservers import ChunkserverInfo, chunkserver_info
 from curve_py.records.replicas import RecoveryInfo, recovery_info
 from curve_py.types import uuid_text
@@ -63,26 +64,15 @@ def metaserver_info(message: pb.MetaserverMember) -> MetaserverInfo:
 
 def cluster_status(message: pb.ClusterStatus) -> ClusterStatus:
     leader = message.leader.leader_address or message.leader.grpc_address
-    return ClusterStatus(
+    return record_from(
+        ClusterStatus,
+        message,
         cluster_id=uuid_text(message.cluster.cluster_id),
         name=message.cluster.name,
         leader_address=leader,
         metaservers=tuple(metaserver_info(member) for member in message.leader.members),
         chunkservers=tuple(chunkserver_info(c) for c in message.chunkservers),
         pools=tuple(pool.name for pool in message.pools),
-        volume_count=message.volume_count,
-        volume_bytes=message.volume_bytes,
-        attachment_count=message.attachment_count,
-        deletions_pending=message.deletions_pending,
-        capacity_bytes=message.capacity_bytes,
-        used_bytes=message.used_bytes,
-        copysets_total=message.copysets_total,
-        copysets_with_leader=message.copysets_with_leader,
-        copysets_degraded=message.copysets_degraded,
-        copysets_at_risk=message.copysets_at_risk,
         recovery=recovery_info(message.recovery),
-        share_count=message.share_count,
-        gateway_count=message.gateway_count,
-        export_count=message.export_count,
         features_enabled=feature_names(message.features_enabled),
     )

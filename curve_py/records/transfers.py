@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 
 from curve_py.proto import transfer_pb2 as pb
+from curve_py.records.by_name import record_from
 from curve_py.types import POLICY_MARK
 
 
@@ -62,8 +63,7 @@ class Deletions:
 
 
 def deletions(message: pb.Deletions) -> Deletions | None:
-    values = (getattr(message, each.name) for each in fields(Deletions))
-    return Deletions(*values) if message.warning else None
+    return record_from(Deletions, message) if message.warning else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,13 +92,12 @@ class BackupOrders:
 
 
 def backup_orders(message: pb.BackupOrders) -> BackupOrders:
-    names = [field.name for field in fields(BackupOrder)]
-    orders = (BackupOrder(*(getattr(each, name) for name in names)) for each in message.orders)
+    orders = (record_from(BackupOrder, each) for each in message.orders)
     return BackupOrders(tuple(orders), message.omitted_count)
 
 
 def transfer_info(message: pb.Transfer) -> TransferInfo:
-    return TransferInfo(message.id, *(getattr(message, f.name) for f in fields(TransferInfo)[1:]))
+    return record_from(TransferInfo, message, task_id=message.id)
 
 
 def backup_plan(

@@ -10,6 +10,7 @@ from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import qos_pb2
 from curve_py.qos import NO_LIMITS, QosLimits
+from curve_py.records.by_name import record_from
 from curve_py.records.snapshots import ScheduleInfo, is_snapshot_name, schedule_info
 from curve_py.types import SECTOR_BYTES, uuid_text
 
@@ -119,33 +120,23 @@ def qos_limits(message: qos_pb2.QosLimits) -> QosLimits:
 
 
 def volume_info(message: pb.Volume) -> VolumeInfo:
-    return VolumeInfo(
-        message.id,
-        message.name,
-        message.pool_name,
-        message.size_bytes,
-        message.stripe_unit_bytes,
-        message.stripe_count,
-        message.region_chunks,
-        message.created_at_ms,
-        tuple(
-            AttachmentInfo(
-                attachment.id,
-                attachment.epoch,
-                _MODE_FROM_PROTO[attachment.mode],
-                attachment.state == pb.ATTACH_STATE_ACTIVE,
-                attachment.holder,
-                attachment.attached_at_ms,
-                attachment.node_id,
-                attachment.host,
-                attachment.zone,
+    return record_from(
+        VolumeInfo,
+        message,
+        volume_id=message.id,
+        pool=message.pool_name,
+        attachments=tuple(
+            record_from(
+                AttachmentInfo,
+                attachment,
+                attachment_id=attachment.id,
+                mode=_MODE_FROM_PROTO[attachment.mode],
+                active=attachment.state == pb.ATTACH_STATE_ACTIVE,
             )
             for attachment in message.attachments
         ),
-        message.uuid,
-        dict(message.labels),
-        _CONTENTS.get(message.content, "unknown"),
-        tuple(
+        content=_CONTENTS.get(message.content, "unknown"),
+        publications=tuple(
             PublicationInfo(
                 publication.node_id,
                 _MODE_FROM_PROTO[publication.mode],
@@ -154,18 +145,10 @@ def volume_info(message: pb.Volume) -> VolumeInfo:
             )
             for publication in message.publications
         ),
-        message.is_share,
-        message.is_exported,
-        message.is_snapshot,
-        message.source_name,
-        message.flattening,
-        message.snapshot_count,
-        tuple(map(schedule_info, [*message.schedules, *message.policy_schedules])),
-        message.load_id,
+        source=message.source_name,
+        schedules=tuple(map(schedule_info, [*message.schedules, *message.policy_schedules])),
         qos=qos_limits(message.qos),
         sector_bytes=message.sector_bytes or SECTOR_BYTES,
-        mirror=message.mirror,
-        is_standby=message.is_standby,
     )
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import secrets
-from dataclasses import asdict, dataclass, fields
+from dataclasses import asdict, dataclass
 from functools import partial
 from pathlib import Path
 
@@ -13,6 +13,7 @@ from curve_py.client.access.security import prepare_for_keys
 from curve_py.client.core.calls import Blocking, Operation, Rpc
 from curve_py.errors import ExistsError, InvalidError
 from curve_py.proto import keys_pb2 as pb
+from curve_py.records.by_name import record_from
 from curve_py.records.transfers import BackupOrders, backup_orders
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
 from curve_py.user_files import expand_home
@@ -122,4 +123,4 @@ def own_key(seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Operation[KeyInfo]:
 
 
 def _info(message: pb.KeyInfo) -> KeyInfo:
-    return KeyInfo(*(getattr(message, field.name) for field in fields(KeyInfo)))
+    return record_from(KeyInfo, message)

@@ -10,6 +10,7 @@ from curve_py.client.core.calls import Operation, Pause, Rpc
 from curve_py.errors import ConflictError, CurveTimeoutError
 from curve_py.proto import access_pb2 as pb
 from curve_py.proto.access_pb2 import ChangeSecurityRequest
+from curve_py.records.by_name import record_from
 from curve_py.records.security import SecurityStatus
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
 
@@ -19,11 +20,11 @@ _POLL_SECONDS = 0.25
 
 def status(seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Operation[SecurityStatus]:
     answer = yield Rpc("GetSecurity", pb.GetSecurityRequest(), seconds)
-    return _status_of(answer)
+    return record_from(SecurityStatus, answer)
 
 
 def change(request: pb.ChangeSecurityRequest) -> Operation[SecurityStatus]:
-    return _status_of((yield Rpc("ChangeSecurity", request)))
+    return record_from(SecurityStatus, (yield Rpc("ChangeSecurity", request)))
 
 
 def wait(
@@ -55,21 +56,6 @@ def prepare_for_keys() -> Operation[str]:
         yield from change(pb.ChangeSecurityRequest())
         found = yield from wait(lambda now: bool(now.trusted))
     return found.trusted
-
-
-def _status_of(message: pb.SecurityStatus) -> SecurityStatus:
-    return SecurityStatus(
-        message.strict,
-        message.data_tls,
-        message.generation,
-        tuple(message.steps),
-        message.is_ready_for_step,
-        tuple(message.waits_for),
-        message.managed,
-        message.trusted,
-        message.authority_expires_at_ms,
-        message.keyring_file,
-    )
 
 
 OnStatus = Callable[[SecurityStatus], None]

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.errors import InvalidError
 from curve_py.proto import event_pb2 as pb
+from curve_py.records.by_name import record_from
 from curve_py.types import EVENTS_PAGE_MAX
 
 
@@ -46,7 +47,7 @@ def list_events(
             limit=min(limit - len(events), EVENTS_PAGE_MAX),
         )
         page = yield Rpc("ListEvents", request)
-        events += (Event(*(getattr(each, f.name) for f in fields(Event))) for each in page.events)
+        events += (record_from(Event, each) for each in page.events)
         if not page.more or len(events) == limit:
             return EventList(tuple(events), page.more, page.recording)
 

@@ -6,6 +6,7 @@ from curve_py.client.core.calls import Operation, Rpc
 from curve_py.client.core.requests import check_positive
 from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.by_name import record_from
 from curve_py.records.pools import PoolInfo
 from curve_py.rules.health.placement import placement_warning
 from curve_py.types import uuid_text
@@ -85,33 +86,17 @@ def grow_pool(name: str, copyset_count: int | None, auto_grow: bool | None) -> O
 
 
 def pool_info(message: pb.Pool) -> PoolInfo:
-    return PoolInfo(
+    return record_from(
+        PoolInfo,
+        message,
         pool_id=message.id,
-        name=message.name,
         state=pb.PoolState.Name(message.state).removeprefix("POOL_STATE_").lower(),
-        copyset_count=message.copyset_count,
-        replica_count=message.replica_count,
-        volume_count=message.volume_count,
         store_ids=tuple(uuid_text(store) for store in message.store_ids),
-        created_at_ms=message.created_at_ms,
-        failure_domain=message.failure_domain,
-        copysets_sharing_server=message.copysets_sharing_server,
-        copysets_sharing_zone=message.copysets_sharing_zone,
-        shared_servers=tuple(message.shared_servers),
-        shared_zones=tuple(message.shared_zones),
         placement_warning=placement_warning(message),
-        auto_grow=message.auto_grow,
-        copysets_forming=message.copysets_forming,
-        advised_copyset_count=message.advised_copyset_count,
         disk_class=message.settings.disk_class,
         quota_bytes=message.settings.quota_bytes,
         overcommit_percent=message.settings.overcommit_percent,
         trash_seconds=message.settings.trash_seconds,
-        provisioned_bytes=message.provisioned_bytes,
-        capacity_bytes=message.capacity_bytes,
-        trash_count=message.trash_count,
-        trash_bytes=message.trash_bytes,
-        replicas_misplaced=message.replicas_misplaced,
         replicas_fewest=message.replicas_fewest or message.replica_count,
         replicas_most=message.replicas_most or message.replica_count,
         locality=message.locality or "off",

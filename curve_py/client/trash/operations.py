@@ -9,6 +9,7 @@ from typing import Any
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.by_name import record_from
 from curve_py.records.volumes import VolumeInfo, volume_info
 
 PAGE_MAX = 200
@@ -34,19 +35,7 @@ def page(
         pool_name=pool, after_volume_id=after, limit=min(limit, PAGE_MAX), name=name
     )
     answer = yield Rpc("ListTrash", request)
-    volumes = [
-        TrashedVolume(
-            each.volume_id,
-            each.name,
-            each.pool_name,
-            each.size_bytes,
-            each.deleted_at_ms,
-            each.expires_at_ms,
-            each.is_share,
-            dict(each.labels),
-        )
-        for each in answer.volumes
-    ]
+    volumes = [record_from(TrashedVolume, each, pool=each.pool_name) for each in answer.volumes]
     return volumes, answer.next_after_volume_id or None
 
 

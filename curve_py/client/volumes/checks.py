@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.errors import UnavailableError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.by_name import record_from
 from curve_py.types import uuid_text
 
 _LOOK_SECONDS = 2.0
@@ -99,13 +100,8 @@ def _check_copyset(name: str, copyset_id: int) -> Operation[CopysetCheck]:
         answer.chunks,
         answer.replicas,
         tuple(
-            ReplicaDifference(
-                copyset_id,
-                uuid_text(each.store_id),
-                each.chunk,
-                each.missing,
-                each.blocks,
-                each.damaged_blocks,
+            record_from(
+                ReplicaDifference, each, copyset_id=copyset_id, store_id=uuid_text(each.store_id)
             )
             for each in answer.differences
         ),

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.by_name import record_from
 from curve_py.types import CONDITION_VOLUMES_MAX
 
 
@@ -32,12 +33,10 @@ def get_conditions(
         )
         answer = yield Rpc("GetVolumeConditions", request)
         found += (
-            VolumeCondition(
-                each.volume_id,
-                each.health,
-                each.problem,
-                each.used_bytes if each.HasField("used_bytes") else None,
-                each.is_estimate,
+            record_from(
+                VolumeCondition,
+                each,
+                used_bytes=each.used_bytes if each.HasField("used_bytes") else None,
             )
             for each in answer.volumes
         )

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import logging
 import weakref
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
@@ -42,8 +41,6 @@ from metaserver.features.volumes.records import Volume
 from metaserver.service.metaserver import STUCK_REMEDY, Metaserver, error_of
 from metaserver.service.passes import PASS_SECONDS, Pace, for_each, on_change, repeat
 from metaserver.service.unreadable import inherits_lost_sectors
-
-_log = logging.getLogger(__name__)
 
 _BRANCHES_AT_ONCE = 32  # of each pool
 _FLATTENINGS_AT_ONCE = 4  # of each pool
