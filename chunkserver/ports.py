@@ -232,7 +232,7 @@ class NativeStore(Protocol):
 
     def poll(self, max_events: int) -> list[tuple[Any, ...]]: ...
 
-    def set_access(self, secrets: tuple[bytes, ...], oldest: int, tickets: int, tls: int) -> None:
+    def set_access(self, secrets: tuple[bytes, ...], tickets: int, tls: int) -> None:
         """Which peers the store admits from now on (R18, native/wire/access.h)."""
         ...
 

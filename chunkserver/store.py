@@ -38,7 +38,6 @@ from chunkserver.ports import (
 from chunkserver.settings import ChunkserverSettings
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Keyring
-from curve_py.access.ticket import oldest_secret_index
 from curve_py.errors import (
     BusyError,
     ConfigError,
@@ -209,8 +208,7 @@ class Store:
         await asyncio.wrap_future(self._peers_thread.submit(self.native.set_peers, peers))
 
     def set_keyring(self, keyring: Keyring) -> None:
-        oldest = oldest_secret_index(keyring)
-        self.native.set_access(keyring.secrets, oldest, keyring.access, keyring.data_tls)
+        self.native.set_access(keyring.secrets, keyring.access, keyring.data_tls)
 
     async def form_copysets(
         self, copysets: list[tuple[int, list[tuple[bytes, str]], bytes, bool]]

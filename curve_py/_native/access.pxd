@@ -13,4 +13,4 @@ cdef extern from "native/wire/access.h" namespace "curve::wire" nogil:
 
 
 cdef extern from "curve_py/_native/access_glue.h" namespace "curve::glue" nogil:
-    AccessRules access_rules(const vector[string]& secrets, size_t oldest, int tickets, int tls)
+    AccessRules access_rules(const vector[string]& secrets, int tickets, int tls)

@@ -6,10 +6,10 @@
 
 namespace curve::glue {
 
-inline wire::AccessRules access_rules(const std::vector<std::string>& secrets, size_t oldest,
-                                      int tickets, int tls) {
+inline wire::AccessRules access_rules(const std::vector<std::string>& secrets, int tickets,
+                                      int tls) {
   wire::AccessRules rules{
-      {}, oldest, static_cast<wire::Adoption>(tickets), static_cast<wire::Adoption>(tls)};
+      {}, static_cast<wire::Adoption>(tickets), static_cast<wire::Adoption>(tls)};
   for (const std::string& secret : secrets) rules.secrets.push_back(to_bytes(secret));
   return rules;
 }

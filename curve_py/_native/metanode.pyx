@@ -115,10 +115,10 @@ cdef class MetaNode:
             raise InvalidError("The raft node is not open.")
         return self._node.get()
 
-    def set_access(self, vector[string] secrets, size_t oldest, int tls):
-        if oldest >= secrets.size():
-            raise InvalidError("The oldest secret is not among the secrets.")
-        self._open().set_access(access_rules(secrets, oldest, 0, tls))
+    def set_access(self, vector[string] secrets, int tls):
+        if secrets.empty():
+            raise InvalidError("There is no secret.")
+        self._open().set_access(access_rules(secrets, 0, tls))
 
     def start(self):
         self._open().start()

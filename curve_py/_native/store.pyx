@@ -623,10 +623,10 @@ cdef class StoreServer:
     def direct_io(self):
         return bool(self._open().direct_io())
 
-    def set_access(self, vector[string] secrets, size_t oldest, int tickets, int tls):
-        if oldest >= secrets.size():
-            raise InvalidError("The oldest secret is not among the secrets.")
-        self._open().set_access(access_rules(secrets, oldest, tickets, tls))
+    def set_access(self, vector[string] secrets, int tickets, int tls):
+        if secrets.empty():
+            raise InvalidError("There is no secret.")
+        self._open().set_access(access_rules(secrets, tickets, tls))
 
     def awaits_admission(self):
         cdef StoreNode* node = self._open()

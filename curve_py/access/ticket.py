@@ -10,7 +10,7 @@ from __future__ import annotations
 import hmac
 import struct
 
-from curve_py.access.keyring import Adoption, Keyring, Step
+from curve_py.access.keyring import Adoption, Keyring
 from curve_py.types import CHUNK_BYTES
 from curve_py.volume_map import Ticket, VolumeMap
 
@@ -33,8 +33,3 @@ def issue_ticket(keyring: Keyring, volume_map: VolumeMap) -> Ticket:
 def secret_id(secret: bytes) -> int:
     """The public name of a secret on data connections."""
     return int.from_bytes(hmac.digest(secret, b"curve-secret-id-1", "sha256")[:4], "little") | 1
-
-
-def oldest_secret_index(keyring: Keyring) -> int:
-    """Clients of 0.1.0 do not name their secret. During a rotation they have the older one."""
-    return 0 if Step.SWITCH_SECRET in keyring.steps else len(keyring.secrets) - 1

@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import Any
 
 from curve_py.access.keyring import Keyring
-from curve_py.access.ticket import oldest_secret_index
 from curve_py.errors import BusyError, ConfigError, CorruptError
 from metaserver.domain import ports
 from metaserver.features.members.records import Member
@@ -123,7 +122,7 @@ class NativeRaftNode:
 
     def set_keyring(self, keyring: Keyring) -> None:
         tls = max(keyring.access, keyring.data_tls)
-        self._native.set_access(keyring.secrets, oldest_secret_index(keyring), tls)
+        self._native.set_access(keyring.secrets, tls)
 
     def snapshot_begin(self, index: int, term: int) -> None:
         self._native.snapshot_begin(index, term)

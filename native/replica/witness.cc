@@ -24,7 +24,7 @@ struct MarksBody {
   Mark yours;  // what the sender remembers of the receiver
   Mark mine;
 };
-// As `yours`, it tells a rival to fall silent. Versions before 0.4.0 read it as no mark.
+// As `yours`, it tells a rival to fall silent.
 constexpr Mark kRejection{.sequence = 1};
 
 bool all_damaged(const Replica& replica) {

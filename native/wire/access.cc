@@ -18,7 +18,7 @@ Access::Access(std::span<const std::byte> secret) {
 }
 
 void Access::set_rules(AccessRules rules) {
-  assert(rules.oldest < rules.secrets.size());
+  assert(!rules.secrets.empty());
   rules_ = std::move(rules);
   ids_.clear();
   for (const Secret& secret : rules_.secrets) ids_.push_back(secret_id(secret));

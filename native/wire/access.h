@@ -20,7 +20,6 @@ enum class Adoption : uint8_t { kOff, kAccepted, kUsed, kRequired };
 
 struct AccessRules {
   std::vector<Secret> secrets;  // at least one; all are accepted, and the first one dials
-  size_t oldest = 0;            // index of the secret of dialers that name none, as in 0.1.0
   Adoption tickets = Adoption::kOff;
   Adoption tls = Adoption::kOff;
 };
@@ -39,7 +38,6 @@ class Access {
   uint64_t version() const { return version_; }
 
   uint32_t dialing_secret_id() const { return ids_.front(); }
-  uint32_t oldest_secret_id() const { return ids_[rules_.oldest]; }
   bool dials_with_tls() const { return rules_.tls >= Adoption::kUsed; }
   bool accepts_tls() const { return rules_.tls >= Adoption::kAccepted; }
   // The key that a peer with these claims must prove. Empty if their secret is not accepted.

@@ -395,8 +395,7 @@ void Connection::State::on_hello(const Frame& frame) {
     return refuse(Code::kInvalid, "Another store lives at this address now.");
   if (hello.identity == self.id)
     return refuse(Code::kInvalid, "The hello names this store itself.");
-  if (!has_ticket)
-    claims.secret_id = hello.secret_id ? hello.secret_id : self.access->oldest_secret_id();
+  if (!has_ticket) claims.secret_id = hello.secret_id;
   key = self.access->key_for(claims);
   if (key.empty() || (tls && tls->claims() != claims)) return deny(kNotProved);
   challenge.identity = self.id;

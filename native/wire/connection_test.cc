@@ -169,6 +169,7 @@ class ConnectionTest : public testing::Test, public io::Listener {
   }
   HelloBody hello() {
     HelloBody body;
+    body.secret_id = secret_id(secret);
     body.role = 1;
     body.identity = id_of(9);
     body.wanted = id_of(2);
@@ -288,7 +289,7 @@ class AccessTest : public ConnectionTest, public testing::WithParamInterface<Pro
     client_identity.ticket = &ticket;
   }
   void allow(std::vector<Secret> secrets, Adoption tls = Adoption::kAccepted) {
-    access.set_rules({std::move(secrets), 0, Adoption::kRequired, tls});
+    access.set_rules({std::move(secrets), Adoption::kRequired, tls});
   }
   void expect_refused() {
     client = {};

@@ -142,7 +142,7 @@ enum class PeerRole : uint8_t { kClient = 1, kStore = 2, kMetaserver = 3 };
 struct HelloBody {
   uint8_t role = 0;
   uint8_t reserved[3] = {};
-  uint32_t secret_id = 0;  // 0: not named, as by version 0.1.0
+  uint32_t secret_id = 0;
   StoreId
       identity;    // of the dialer: store id, or a client's random id (one per open volume client)
   StoreId wanted;  // of the acceptor; none: any

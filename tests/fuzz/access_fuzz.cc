@@ -66,7 +66,7 @@ struct Server : io::Listener {
 
   void must_shut_out(Bytes bytes) {
     node.state = sim::NodeState::kUp;
-    access.set_rules({{kSecret}, 0, Adoption::kUsed, Adoption::kUsed});
+    access.set_rules({{kSecret}, Adoption::kUsed, Adoption::kUsed});
     io::ConnectOp connect;
     io::Op send;
     connect.owner = this;

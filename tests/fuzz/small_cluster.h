@@ -104,7 +104,7 @@ class SmallCluster {
 
   // For the connections that follow.
   void use_ticket(uint32_t flags) {
-    server().set_access({{secret_}, 0, wire::Adoption::kRequired});
+    server().set_access({{secret_}, wire::Adoption::kRequired});
     const wire::Claims claims{kVolume, kEpoch, 64, wire::secret_id(secret_), flags};
     ticket_ = {claims, wire::ticket_key(secret_, claims)};
   }

@@ -2,6 +2,7 @@
 // raft_peer.h; here are chunk sync, repair and comparison, from both sides. Thread: one.
 #pragma once
 
+#include <bit>
 #include <deque>
 #include <utility>
 
@@ -251,7 +252,9 @@ class StorePeer final : public RaftPeer {
       body.term = in_.number();  // sectors that are damaged there
       const uint32_t crc = base::crc32c(std::span(payload).first(kSectorBytes));
       for (uint32_t i = 0; i < kSectorsPerBlock; ++i) add(rest, crc);
-      body.count = kSectorsPerBlock | (static_cast<uint32_t>(masks) & 0xffff0000);  // the holes
+      payload.resize(static_cast<size_t>(std::popcount(body.written)) * kSectorBytes);
+      body.flags = copyset::SyncReplyBody::kPackedPayload;
+      body.count = UINT16_MAX | (static_cast<uint32_t>(masks) & 0xffff0000);  // the holes
     }
     std::vector<std::byte> out = bytes_of(body);
     out.insert(out.end(), rest.begin(), rest.end());

@@ -24,17 +24,16 @@ namespace curve::copyset {
 
 enum class SyncKind : uint8_t { kBegin = 1, kPages = 2, kBlock = 3 };
 
-// Which sectors a block request asks for. Releases before 0.3.0 know only the first.
+// Which sectors a block request asks for.
 enum class SyncSectors : uint8_t {
-  kPadded = 0,   // all, in a payload that is the whole block
-  kAll = 1,      // all, in a payload that has only those with data
-  kChanged = 2,  // those that changed behind the `applied` of kBegin, in the same form
+  kAll = 1,
+  kChanged = 2,  // those that changed behind the `applied` of kBegin
 };
 
 struct SyncRequestBody {
   uint8_t kind = 0;
-  uint8_t ranges = 1;   // kBegin: the target understands ranges of deleted volumes (fences.h)
-  uint8_t sectors = 0;  // a SyncSectors; kBegin: the highest that the target will ask for
+  uint8_t ranges = 1;   // always; release 0.5.0 reads it
+  uint8_t sectors = 1;  // a SyncSectors; kBegin: kChanged, which release 0.5.0 reads
   // kBlock: for a lost page (page_refills.h), and not for a backfill. Any replica answers that is
   // in the term `commit` and has applied `applied`.
   uint8_t for_lost_page = 0;
@@ -52,14 +51,12 @@ static_assert(sizeof(SyncRequestBody) == 48);
 //  request's cursor on. They are the estimated bytes to fetch (u64), config_index (u64), the length
 //  of the configuration (u32), the configuration, the fences, and the table of layers.
 //  - kPages: `count` SyncPage records. A count of 0 ends the list.
-//  - kBlock: 16 CRCs, and the whole block as payload. `term` is a mask of sectors that no replica
-//  can read now; the target stores them as corrupt, so one bad sector does not stop a backfill
-//  (R11). The upper half of `count` is the mask of the block's holes. A block with nothing but
-//  holes has no payload. With kPackedPayload, the reply speaks only of the sectors in the lower
-//  half of `count`, and its payload has just the `written` ones, in order.
+//  - kBlock: 16 CRCs. The reply speaks only of the sectors in the lower half of `count`, and its
+//  payload has just the `written` ones, in order. `term` is a mask of sectors that no replica can
+//  read now; the target stores them as corrupt, so one bad sector does not stop a backfill (R11).
+//  The upper half of `count` is the mask of the block's holes.
 struct SyncReplyBody {
-  // Only a reply to a request for kAll or kChanged has flags.
-  static constexpr uint8_t kPackedPayload = 1;
+  static constexpr uint8_t kPackedPayload = 1;  // in every answer to kBlock but a refusal
   static constexpr uint8_t kPackedBlock = 2;    // the source keeps the block in cells
   static constexpr uint8_t kClientsSlowed = 4;  // those of the source; see budget.h
   static constexpr uint8_t kForLostPage = 8;    // also in a refusal; releases before 0.6.0 lack it

@@ -78,7 +78,8 @@ void BackfillSource::on_request(const StoreId& peer, wire::Connection* connectio
   const auto body = reader.get<SyncRequestBody>();
   const auto kind = static_cast<SyncKind>(body.kind);
   if (!reader.done() || kind < SyncKind::kBegin || kind > SyncKind::kBlock ||
-      body.block >= kBlocksPerChunk || body.sectors > static_cast<uint8_t>(SyncSectors::kChanged))
+      body.block >= kBlocksPerChunk || body.sectors == 0 ||
+      body.sectors > static_cast<uint8_t>(SyncSectors::kChanged))
     return store_.replica.malformed(connection, "sync request");
   Copyset* copyset = copysets_.find_replica(body.copyset);
   if (kind == SyncKind::kBlock && body.for_lost_page) {
@@ -195,7 +196,6 @@ Code BackfillSource::begin_listing(Listing& listing, Copyset& copyset) {
   }
   listing.collecting =
       !listing.follows && asked.applied != 0 && copyset.changes_known_since <= asked.applied;
-  pass.by_sector = asked.sectors == static_cast<uint8_t>(SyncSectors::kChanged);
   listing.at = before_first_page(copyset.id);
   listing.overlay_next = copyset.overlay.chunk_after({});
   pass.since = asked.applied;
@@ -209,8 +209,7 @@ Code BackfillSource::begin_listing(Listing& listing, Copyset& copyset) {
   writer.put(static_cast<uint32_t>(config.size()));
   writer.raw(config);
   if (!CURVE_MUTANT("r12_sync_without_fences"))
-    copyset.fences.encode(writer,
-                          asked.ranges != 0 ? Fences::Form::kRanges : Fences::Form::kSingleIds);
+    copyset.fences.encode(writer);
   else
     writer.put(uint32_t{0});
   copyset.layers.encode(writer);
@@ -292,8 +291,8 @@ void BackfillSource::add_page(Listing& listing, SyncPage page, Pass& pass) {
   pass.pages.push_back(page);
   const bool whole = page.index == 0 || page.index > listing.asked.applied;
   const int blocks = std::popcount(whole ? page.blocks | page.recent : page.recent);
-  listing.sectors += whole || !pass.by_sector ? static_cast<uint64_t>(blocks) * kSectorsPerBlock
-                                              : static_cast<uint64_t>(changed_sectors);
+  listing.sectors += whole ? static_cast<uint64_t>(blocks) * kSectorsPerBlock
+                           : static_cast<uint64_t>(changed_sectors);
 }
 
 // A backfill must end whatever the clients do (R10). If about as much changed during the last pass
@@ -364,7 +363,6 @@ void BackfillSource::block(const StoreId& peer, Copyset& copyset, const SyncRequ
                            uint64_t tag) {
   budget_.note_served();
   BlockRead& block = reads_.emplace_back();
-  block.packed = body.sectors != static_cast<uint8_t>(SyncSectors::kPadded);
   block.for_lost_page = body.for_lost_page;
   if (const auto pass = passes_.find({copyset.id, peer});
       pass != passes_.end() && !block.for_lost_page) {
@@ -394,7 +392,7 @@ void BackfillSource::block(const StoreId& peer, Copyset& copyset, const SyncRequ
     if (!CURVE_MUTANT("r15_backfill_without_holes")) block.holes = has.holes & block.sectors;
   }
   reader_.begin(read, kSectorsPerBlock);
-  each_run(block.packed ? block.written : UINT16_MAX, [&](uint32_t sector, uint32_t count) {
+  each_run(block.written, [&](uint32_t sector, uint32_t count) {
     reader_.add(read, first + sector, count, sector);
     return true;
   });
@@ -449,10 +447,9 @@ void BackfillSource::send_block(BlockRead& block) {
     reply.block = block.block;
     reply.written = block.written;
     reply.index = read.copyset->applied;  // no sector is newer than this
-    if (block.packed) reply.flags = flags_of(block);
-    reply.count = (block.packed ? block.sectors : kSectorsPerBlock) | uint32_t{block.holes} << 16;
-    uint32_t sectors = block.written == 0 && block.holes != 0 ? 0 : kSectorsPerBlock;
-    if (block.packed) sectors = pack(read, block.written);
+    reply.flags = flags_of(block);
+    reply.count = block.sectors | uint32_t{block.holes} << 16;
+    const uint32_t sectors = pack(read, block.written);
     connection->send(wire::FrameType::kSyncReply, block.tag, wire::body_bytes(reply),
                      std::as_bytes(std::span(read.crcs)), read.buffer, 0, sectors * kSectorBytes);
   }
@@ -522,7 +519,7 @@ uint32_t BackfillSource::added_to_next_pass(const Copyset& copyset, const RangeC
     const uint32_t known =
         pass.moved.of_block(chunk, block) | copyset.overlay.changed_since(chunk, block, pass.start);
     const auto added = static_cast<uint32_t>(std::popcount(range.mask_in(block) & ~known));
-    most = std::max(most, pass.by_sector ? added : known == 0 ? kSectorsPerBlock : 0);
+    most = std::max(most, added);
   }
   return most;
 }

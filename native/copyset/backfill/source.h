@@ -47,7 +47,7 @@ class BackfillSource {
     uint64_t tag = 0;
     uint16_t block = 0, written = 0, holes = 0;
     uint16_t sectors = UINT16_MAX;  // of which the reply speaks
-    bool packed = false, for_lost_page = false;
+    bool for_lost_page = false;
     SectorRead read;
   };
   uint8_t flags_of(const BlockRead& block) const;
@@ -80,7 +80,6 @@ class BackfillSource {
       asked_ns = now_ns;
     }
     static constexpr uint64_t kPauseNs = 500'000'000;
-    bool by_sector = false;  // the target can fetch single sectors
     // What changed between the target's index and S. Unless the listing knew all of that, these are
     // only the changes that were still in the overlay.
     ChangedSectors changed;

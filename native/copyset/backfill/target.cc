@@ -443,18 +443,16 @@ bool BackfillTarget::on_pages(const SyncReplyBody& reply, std::span<const std::b
 
 bool BackfillTarget::on_block(const SyncReplyBody& reply, std::span<const std::byte> rest,
                               base::Buffer payload) {
-  const bool packed = reply.flags & SyncReplyBody::kPackedPayload;
+  if (!(reply.flags & SyncReplyBody::kPackedPayload)) return false;
   const auto holes = static_cast<uint16_t>(reply.count >> 16);
-  const auto sectors = static_cast<uint16_t>(packed ? reply.count : UINT16_MAX);
-  const size_t padded_bytes = reply.written == 0 && holes != 0 ? 0 : kBlockBytes;
-  const size_t payload_bytes =
-      packed ? static_cast<size_t>(std::popcount(reply.written)) * kSectorBytes : padded_bytes;
+  const auto sectors = static_cast<uint16_t>(reply.count);
+  const size_t payload_bytes = static_cast<size_t>(std::popcount(reply.written)) * kSectorBytes;
   const auto asked = asked_.find({{reply.volume, reply.chunk}, reply.block});
   if (rest.size() != kSectorsPerBlock * 4 || payload.size() != payload_bytes ||
       (holes & reply.written) != 0 || ((holes | reply.written) & ~sectors) != 0 ||
       asked == asked_.end() || (sectors != UINT16_MAX && !asked->second.only_changed))
     return false;
-  if (packed) payload = unpack(store_.pool, std::move(payload), reply.written);
+  payload = unpack(store_.pool, std::move(payload), reply.written);
   auto write = std::make_unique<Write>();
   write->want = asked_.extract(asked).mapped();
   write->bytes = static_cast<uint64_t>(std::popcount(sectors)) * kSectorBytes;

@@ -84,10 +84,9 @@ void Fitness::abdicate() {
     store_.counters.handed_over += group->is_leader() && group->raft().abdicate(store_.now_ns());
 }
 
-// Versions before 0.3.0 name no run, and would close the connection.
 bool Fitness::send(const StoreId& peer, FitnessKind kind, uint64_t value) {
   wire::Connection* connection = store_.replica.peer_connection(peer);
-  if (!connection || connection->peer_run() == 0) return false;
+  if (!connection) return false;
   connection->send(wire::FrameType::kPeerFitness, 0,
                    wire::body_bytes(FitnessBody{.kind = kind, .value = value}));
   return true;

@@ -10,7 +10,7 @@ enum class FitnessKind : uint32_t {
   kComplaint = 2,     // a client of the volume `value` reaches the receiver badly
   kDiskQuestion = 3,  // how fast is the receiver's disk?
   kDiskAnswer = 4,    // a read takes `value` microseconds
-  kSlowJobs = 5,      // older versions ignore it
+  kSlowJobs = 5,
 };
 
 struct FitnessBody {

@@ -49,10 +49,10 @@ TEST_F(Links, ANewSecretAndTlsCostNoElection) {
   wait(2 * kSecond);
   const uint64_t before = elections();
   const wire::Secret next(32, std::byte{8});
-  for (const wire::AccessRules& rules : {wire::AccessRules{{secret, next}, 0, kOff, kAccepted},
-                                         {{next, secret}, 1, kOff, kAccepted},
-                                         {{next, secret}, 1, kOff, kUsed},
-                                         {{next}, 0, kOff, kRequired}}) {
+  for (const wire::AccessRules& rules : {wire::AccessRules{{secret, next}, kOff, kAccepted},
+                                         {{next, secret}, kOff, kAccepted},
+                                         {{next, secret}, kOff, kUsed},
+                                         {{next}, kOff, kRequired}}) {
     for (int i : {1, 0, 2}) {
       run_until([&] { servers[i]->set_access(rules); }, [] { return true; });
       if (rules.tls != kRequired) {

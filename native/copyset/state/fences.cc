@@ -32,13 +32,9 @@ void put_fence(base::Writer& writer, VolumeId volume, const Fence& fence) {
   for (Epoch epoch : fence.revoked) writer.put(epoch);
 }
 
-void put_fences(base::Writer& writer, const FenceRecords& fences, Tombstones::Ranges tombstones,
-                const Horizon& horizon, Fences::Form form) {
+void put_fences(base::Writer& writer, const FenceRecords& fences,
+                const Tombstones::Ranges& tombstones, const Horizon& horizon, Fences::Form form) {
   const bool packed = form == Fences::Form::kPacked || horizon.version != 0;
-  if (!packed && form == Fences::Form::kSingleIds) {
-    for (const auto& [first, last] : std::exchange(tombstones, {}))
-      for (VolumeId id = first; id <= last; ++id) tombstones.emplace_back(id, id);
-  }
   writer.put(static_cast<uint32_t>(fences.size() + (packed ? kPackedFormBit : tombstones.size())));
   for (const auto* record : fences) put_fence(writer, record->first, record->second);
   if (packed) {

@@ -45,8 +45,8 @@ class Fences {
   static constexpr uint64_t kEncodedBytes = 28;  // of a fence without revoked epochs
   // A fence pays for its first revoked epoch in advance, so that a detach needs no space (R8).
   static constexpr uint64_t kChargedBytes = 36;
-  // A copyset with a horizon always uses kPacked, which programs before version 0.4.0 cannot read.
-  enum class Form : uint8_t { kSingleIds, kRanges, kPacked };
+  // A copyset with a horizon always uses kPacked.
+  enum class Form : uint8_t { kRanges, kPacked };
 
   // `bytes_total`: if given, always holds the sum of charged_bytes() of all that share it.
   explicit Fences(uint64_t* bytes_total = nullptr) : bytes_total_(bytes_total) {}

@@ -52,7 +52,7 @@ TEST(Fences, DeletedVolumesStayDeletedAsRanges) {
       ASSERT_EQ(encoded(fences, Form::kPacked).size(), kPackedHeadBytes + total);
       ASSERT_EQ(total, fences.charged_bytes());
     }
-    for (const Form form : {Form::kSingleIds, Form::kRanges, Form::kPacked}) {
+    for (const Form form : {Form::kRanges, Form::kPacked}) {
       const std::vector<std::byte> bytes = encoded(fences, form);
       Fences read;
       read.raise(twin.begin()->first, 1, 1, {});  // merged into what is there

@@ -8,6 +8,7 @@ import socket
 import struct
 
 from curve_py._native.checksum import crc32c
+from curve_py.access.ticket import secret_id
 from curve_py.volume_map import split_address
 
 CLIENT, STORE, METASERVER = 1, 2, 3
@@ -30,9 +31,9 @@ class WirePeer:
         self._socket.close()
 
     def log_in(self, key, claims=b"", role=CLIENT, identity=None, counter=1) -> WirePeer:
-        """Without claims it is a client of version 0.1.0."""
+        named = 0 if claims else secret_id(key)
         identity = identity or os.urandom(16)
-        hello = struct.pack("<B7x16s16xQ8x32s", role, identity, counter, os.urandom(32))
+        hello = struct.pack("<B3xI16s16xQ8x32s", role, named, identity, counter, os.urandom(32))
         challenge = self._call(_HELLO, hello + claims)
         signed = b"curve-dialer-1" + hello + challenge[16:48] + challenge[:16]
         self._call(_PROOF, hmac.digest(key, signed, "sha256"))
