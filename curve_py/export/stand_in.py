@@ -25,9 +25,9 @@ _log = logging.getLogger(__name__)
 
 
 class StandIn:
-    def __init__(self, path: str, owner: str, pid_file: Path | None, refusal_file: Path) -> None:
+    def __init__(self, path: str, owner: str, refusal_file: Path) -> None:
         """Binds the socket without listening. Raises CurveError or OSError, as the server would."""
-        self.guest_may_wait = _may_have_guest(Path(path), pid_file)
+        self.guest_may_wait = _may_have_guest(Path(path))
         self._socket: socket.socket | None = bind_marked(path, owner, self.guest_may_wait)
         self._path, self._refusal_file = path, refusal_file
         self._closer: threading.Thread | None = None
@@ -86,12 +86,10 @@ def notify_systemd(status: str) -> None:
             systemd.sendto(message, "\0" + address[1:] if address[0] == "@" else address)
 
 
-def _may_have_guest(path: Path, pid_file: Path | None) -> bool:
-    """A process of version 0.4.0 removes its socket when it stops, but not the socket's folder."""
+def _may_have_guest(path: Path) -> bool:
     booted_at = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME)
-    for trace in filter(None, (path, pid_file)) if path.parent.exists() else ():
-        with contextlib.suppress(FileNotFoundError):
-            return trace.lstat().st_mtime > booted_at
+    with contextlib.suppress(FileNotFoundError, NotADirectoryError):
+        return path.lstat().st_mtime > booted_at
     return False
 
 

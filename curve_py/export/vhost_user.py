@@ -58,10 +58,8 @@ def start_exporter(
     """
     exports, processes = Exports(directory), Processes(directory)
     name = exports.name_of(record.address)
-    # A command records its new process itself, in place of the predecessor.
-    pid_file = None if refuse_after_seconds is None else directory.run_dir / f"{name}.pid"
     # The socket comes first, or the attach would fence a process that serves.
-    stand_in = StandIn(record.socket, record.owner, pid_file, exports.refusal_file(name))
+    stand_in = StandIn(record.socket, record.owner, exports.refusal_file(name))
     with contextlib.closing(stand_in):
         if refuse_after_seconds is None:
             return VhostUserExporter(directory, record, stand_in.guest_may_wait)

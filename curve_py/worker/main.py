@@ -64,10 +64,8 @@ async def _serve(settings: WorkerSettings, cluster: Cluster, stop: asyncio.Event
     signalled.add_done_callback(lambda _: stopping.set())
     client = AsyncMetaClient(settings.metaservers, cluster.credential)
     refreshing = keep_refreshed(client, Role.WORKER)
-    # Only for its crashes. It has its own client, because older leaders refuse this instance.
-    reporter = AsyncMetaClient(settings.metaservers, cluster.credential)
     instance = Instance(Service.WORKER, socket.gethostname(), "", None, worker.name)
-    holding = instance.attach_to(reporter)
+    holding = instance.attach_to(client)  # for its crashes
     try:
         address = await http.start(settings.http_listen)
         _log.info("starting", extra={"worker": worker.name, "http": address})
@@ -76,6 +74,5 @@ async def _serve(settings: WorkerSettings, cluster: Cluster, stop: asyncio.Event
         signalled.cancel()
         refreshing.cancel()
         holding.cancel()
-        await reporter.close()
         await client.close()
         await http.close()

@@ -188,7 +188,7 @@ def test_a_boot_without_the_cluster_refuses_the_guest_until_it_answers(
             run("write 0 4k")
 
 
-@pytest.mark.parametrize("end", ["kill", "stop", "stop of 0.4.0"])
+@pytest.mark.parametrize("end", ["kill", "stop"])
 def test_an_outage_closes_no_connection_of_a_guest_that_may_be_running(
     cluster, client, exports, folder, end
 ):
@@ -196,8 +196,6 @@ def test_an_outage_closes_no_connection_of_a_guest_that_may_be_running(
     pid = exports.start(own).export.pid
     with connected(own.socket):
         end_exporter(exports, pid, signal.SIGKILL if end == "kill" else signal.SIGTERM)
-    if end == "stop of 0.4.0":
-        os.unlink(own.socket)
     with contextlib.ExitStack() as stack:
         with paused_metaservers(cluster):
             stack.enter_context(started_as_unit(exports, own, "--refuse-after=0"))
