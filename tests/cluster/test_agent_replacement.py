@@ -22,13 +22,13 @@ import pytest
 from harness.cluster import RunningCluster
 from harness.nodes.agent import fails, shell
 from harness.nodes.pod import Pod, PodNode, VerifiedIo, child_of
+from harness.releases import PREVIOUS, RELEASES
 from harness.wait import eventually
 
 from curve_py._native import volume as extension
 from curve_py.errors import UnavailableError
 from curve_py.proto import agent_pb2 as pb
 
-RELEASED = "0366fcb"
 FOLLOWS, SERVES = '"following the agent"', '"serving"'
 OLD_KERNEL = ["setarch", "--uname-2.6"]
 
@@ -123,14 +123,13 @@ def workload(cluster: RunningCluster, node: PodNode, ending: contextlib.ExitStac
 def released(module_directory: pytest.TempPathFactory) -> list[str]:
     """The prefix of a command that runs the Python code of the last release."""
     tree, repository = module_directory("released"), Path(__file__).parents[2]
-    shell(f"git -C {repository} archive {RELEASED} curve_py node_agent | tar -x -C {tree}")
+    commit = RELEASES[PREVIOUS]
+    shell(f"git -C {repository} archive {commit} curve_py node_agent | tar -x -C {tree}")
     for library in Path(extension.__file__).parent.glob("*.so"):
         shutil.copy(library, tree / "curve_py" / "_native")
     for module in (repository / "curve_py").glob("*.py"):  # today's extension imports newer ones
         if not (tree / "curve_py" / module.name).exists():
             shutil.copy(module, tree / "curve_py")
-    # The installed `curve-agent` calls this module; the release's own script called the holder.
-    (tree / "node_agent" / "script.py").write_text("from node_agent.holder import main\n")
     prefix = ["env", f"PYTHONPATH={tree}"]
     where = [sys.executable, "-P", "-c", "import node_agent; print(node_agent.__file__)"]
     assert subprocess.check_output([*prefix, *where], text=True).startswith(str(tree))
@@ -270,7 +269,8 @@ def test_an_upgrade_from_the_last_release(
     assert epochs(node) == before
 
     new = node.agent("new").wait_ready()
-    assert old.exit_code() != 0
+    old.terminate()
+    assert old.exit_code() == 0
     workload.goes_on()
 
     # The kubelet restarts the old container, here while the new agent has no worker.
