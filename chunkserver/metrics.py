@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from typing import Any
 
 from prometheus_client import CollectorRegistry, PlatformCollector, ProcessCollector
@@ -155,18 +156,12 @@ METRICS = (
 )
 
 
+@dataclass(eq=False)
 class _Store(Collector):
-    def __init__(
-        self,
-        native: NativeStore,
-        memory: MemoryGauge,
-        scrub: ScrubDeadline,
-        is_closed: Callable[[], bool],
-    ) -> None:
-        self._is_closed = is_closed
-        self._native = native
-        self._memory = memory
-        self._scrub = scrub
+    _native: NativeStore
+    _memory: MemoryGauge
+    _scrub: ScrubDeadline
+    _is_closed: Callable[[], bool]
 
     def collect(self) -> Iterator[Metric]:
         if self._is_closed():

@@ -183,7 +183,6 @@ StoreAnswer = (
     | CheckDone
     | TraceDone
 )
-StoreEvent = StoreAnswer | Missed | Stopped
 
 
 class NativeStatus(Protocol):

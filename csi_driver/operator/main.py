@@ -14,7 +14,8 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import fields
 from functools import partial
 from pathlib import Path
@@ -195,6 +196,16 @@ def _kubernetes() -> lightkube.Client:
         ) from None
 
 
+@contextmanager
+def _kubernetes_errors(remedy: str = "Repeat the command.") -> Iterator[None]:
+    import httpx2
+
+    try:
+        yield
+    except httpx2.HTTPError as error:
+        raise UnavailableError(f"A call of the Kubernetes API failed: {error}", remedy) from None
+
+
 def _run(given: argparse.Namespace) -> int:
     api = _kubernetes()
     from csi_driver.operator.founding import Founding
@@ -222,8 +233,6 @@ def _exit_with_thread(crash: threading.ExceptHookArgs) -> None:
 
 def _preflight(given: argparse.Namespace) -> int:
     api = _kubernetes()
-    import httpx2
-
     from csi_driver.operator.fitness import Plan
     from csi_driver.operator.preflight import preflight
     from csi_driver.operator.release import Release
@@ -233,13 +242,10 @@ def _preflight(given: argparse.Namespace) -> int:
         Release(api, given.namespace, given.release, "", 0),
         Plan.parse(given.node_checks),
     )
-    try:
+    with _kubernetes_errors("Repeat the command as `helm upgrade --install`."):
         warnings = preflight(
             release, plan, given.pod_name, given.priority_class, given.accept_local_disks
         )
-    except httpx2.HTTPError as error:
-        problem = f"A call of the Kubernetes API failed: {error}"
-        raise UnavailableError(problem, "Repeat the command as `helm upgrade --install`.") from None
     print("\n".join(f"WARNING: {each}" for each in warnings) or "No node has failed its check.")
     return 0
 
@@ -259,8 +265,6 @@ def _check_node(given: argparse.Namespace) -> int:
 
 def _replace_node(given: argparse.Namespace) -> int:
     api = _kubernetes()
-    import httpx2
-
     from csi_driver.operator.release import Release
     from csi_driver.operator.replacing.command import Replacement
     from csi_driver.operator.replacing.successors import Successors
@@ -273,11 +277,8 @@ def _replace_node(given: argparse.Namespace) -> int:
     with Cluster.connect(metaservers=addresses, secret=known["CURVE_SECRET_FILE"]) as cluster:
         successors = Successors(release, cluster, known["OPERATOR_RECORD"], ids)
         replacement = Replacement(release, cluster, successors)
-        try:
+        with _kubernetes_errors():
             pods = replacement.replace(given.node, given.in_place, given.accept_risk)
-        except httpx2.HTTPError as error:
-            problem = f"A call of the Kubernetes API failed: {error}"
-            raise UnavailableError(problem, "Repeat the command.") from None
     print(f"The data on {given.node} is given up.")
     if pods:
         print(f"{', '.join(pods)} start with empty claims. `curve health` shows the progress.")
@@ -286,8 +287,6 @@ def _replace_node(given: argparse.Namespace) -> int:
 
 def _restore_metadata(given: argparse.Namespace) -> int:
     api = _kubernetes()
-    import httpx2
-
     from csi_driver.operator.release import Release
     from csi_driver.operator.restoring import Restore
     from curve_py.access.credential import Credential
@@ -305,18 +304,14 @@ def _restore_metadata(given: argparse.Namespace) -> int:
     )
     with MetaClient(addresses, Credential.load(known["CURVE_SECRET_FILE"])) as client:
         restore = Restore(release, client, addresses, record, ids, partial(print, flush=True))
-        try:
+        with _kubernetes_errors():
             report = restore.run(request, given.accept_loss)
-        except httpx2.HTTPError as error:
-            problem = f"A call of the Kubernetes API failed: {error}"
-            raise UnavailableError(problem, "Repeat the command.") from None
     print("\n".join(report_lines(report, STORES, given.dry_run)))
     return 0
 
 
 def _promote(given: argparse.Namespace) -> int:
     api = _kubernetes()
-    import httpx2
     from lightkube.resources.core_v1 import PersistentVolume
     from lightkube.resources.storage_v1 import StorageClass
 
@@ -325,16 +320,13 @@ def _promote(given: argparse.Namespace) -> int:
 
     if "OPERATOR_DRIVER" not in (known := os.environ):
         raise ConfigError("This is not the operator's Pod.", "Run the command there.")
-    try:
+    with _kubernetes_errors():
         classes = [each.to_dict() for each in api.list(StorageClass)]
         bound = {
             each.spec.csi.volumeHandle
             for each in api.list(PersistentVolume)
             if each.spec and each.spec.csi and each.status and each.status.phase == "Bound"
         }
-    except httpx2.HTTPError as error:
-        problem = f"A call of the Kubernetes API failed: {error}"
-        raise UnavailableError(problem, "Repeat the command.") from None
     addresses, tell = known["CURVE_METASERVERS"].split(","), partial(print, file=sys.stderr)
     with Cluster.connect(metaservers=addresses, secret=known["CURVE_SECRET_FILE"]) as cluster:
         items = [

@@ -356,11 +356,10 @@ class Exports:
 
     def _settle(self, name: str) -> None:
         """Waits for a process that another command starts, or that ends since it has no volume."""
-        deadline = time.monotonic() + START_SECONDS
-        while self._processes.pid(name) is not None and not self.control_socket(name).exists():
-            if time.monotonic() > deadline:
-                self._processes.stop([name])
-            time.sleep(_POLL_SECONDS)
+        for _ in clock.attempts(START_SECONDS, _POLL_SECONDS):
+            if self._processes.pid(name) is None or self.control_socket(name).exists():
+                return
+        self._processes.stop([name])
 
     def _start(self, name: str, address: str, http_address: str) -> None:
         self.control_socket(name).unlink(missing_ok=True)

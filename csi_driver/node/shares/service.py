@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from dataclasses import dataclass
 
 from csi_driver.failures import (
     already_exists,
@@ -45,22 +46,15 @@ _RENEW_SECONDS = 5.0
 _STATS_SECONDS = 10.0
 
 
+@dataclass(eq=False)
 class ShareNode:
     """Every method raises CsiError and CurveError. Paths are as the mount table writes them."""
 
-    def __init__(
-        self,
-        node_id: str,
-        client: AsyncMetaClient,
-        agent: AsyncAgentClient,
-        mounter: Mounter,
-        watch: TakeoverWatch,
-    ) -> None:
-        self._node_id = node_id
-        self._client = client
-        self._agent = agent
-        self._mounter = mounter
-        self._watch = watch
+    _node_id: str
+    _client: AsyncMetaClient
+    _agent: AsyncAgentClient
+    _mounter: Mounter
+    _watch: TakeoverWatch
 
     # --- Stage ----------------------------------------------------------------------------------
 

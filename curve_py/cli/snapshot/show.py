@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
+
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import SnapshotArgument, freed_text, snapshot_fields, time_text
 from curve_py.cli.tables import PROPERTIES
-from curve_py.cli.volume.fields import attachment_fields
 from curve_py.client import Cluster
 from curve_py.sizes import format_size
 
@@ -22,7 +23,7 @@ def run(name: SnapshotArgument, dir: DirOption = None, json: JsonOption = False)
     Output(json).table(
         {
             "snapshot": snapshot_fields(snapshot),
-            "attachments": [attachment_fields(each) for each in attachments],
+            "attachments": [asdict(each) for each in attachments],
         },
         PROPERTIES,
         [

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+from dataclasses import asdict
 
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
-from curve_py.cli.volume.fields import attachment_fields, device_fields
+from curve_py.cli.volume.fields import device_fields
 from curve_py.client import Cluster, VolumeInfo
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ForbiddenError, NotFoundError
@@ -56,7 +57,7 @@ def run(
     Output(json, wide).table(
         {
             "attachments": [
-                {"volume": volume.name, **attachment_fields(a)}
+                {"volume": volume.name, **asdict(a)}
                 for volume in volumes
                 for a in volume.attachments
             ],

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import asdict
 from typing import Any
 
-from curve_py.client import AttachmentInfo, Cluster, QosLimits, VolumeCondition, VolumeInfo
+from curve_py.client import Cluster, QosLimits, VolumeCondition, VolumeInfo
 from curve_py.errors import ForbiddenError
 from curve_py.proto import agent_pb2 as pb
 from curve_py.sizes import format_size
@@ -53,11 +53,6 @@ def qos_text(qos: QosLimits) -> str:
     if parts and qos.burst_seconds:
         parts.append(f"with a burst of {qos.burst_seconds} s")
     return ", ".join(parts)
-
-
-def attachment_fields(attachment: AttachmentInfo) -> dict[str, Any]:
-    """As in docs/reference/cli.md."""
-    return asdict(attachment)
 
 
 def device_fields(device: pb.Device) -> dict[str, Any]:

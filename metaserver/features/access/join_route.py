@@ -9,6 +9,7 @@ Thread: the asyncio loop.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from starlette.applications import Starlette
@@ -30,18 +31,12 @@ if TYPE_CHECKING:  # its libraries would slow every start
 _LEADER_SECONDS = 8.0  # less than the host waits
 
 
+@dataclass(eq=False)
 class JoinRoute:
-    def __init__(
-        self,
-        credential: Credential,
-        grpc_address: str,
-        metaservers: Sequence[str],
-        gatekeeper: Gatekeeper,
-    ) -> None:
-        self._credential = credential
-        self._grpc_address = grpc_address
-        self._metaservers = metaservers
-        self._gatekeeper = gatekeeper
+    _credential: Credential
+    _grpc_address: str
+    _metaservers: Sequence[str]
+    _gatekeeper: Gatekeeper
 
     def add_to(self, app: Starlette) -> None:
         app.add_route("/join", self._join, methods=["POST"])

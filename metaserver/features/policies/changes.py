@@ -77,7 +77,7 @@ async def policy_deletions(
             volume = state.find_volume("", volume_id)
             if volume and selects(state, after, volume) and after.name not in volume.uncovered:
                 tally.add(volume, old if before and selects(state, before, volume) else None, new)
-    return tally.message(old, new)
+    return tally.message(new)
 
 
 def _starting_point(state: MetaState, request: pb.SetPolicyRequest, caller: Owner) -> Policy:

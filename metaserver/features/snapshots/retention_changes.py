@@ -67,7 +67,7 @@ class Tally:
             intact_count += not is_damaged
         return count
 
-    def message(self, old: Schedule | None, new: Schedule) -> pb.Deletions | None:
+    def message(self, new: Schedule) -> pb.Deletions | None:
         """`new` is the schedule as it was stored."""
         sentences, lost = [], []
         if self._snapshot_count:
@@ -99,7 +99,7 @@ def deletions_by(
 ) -> pb.Deletions | None:
     tally = Tally(state)
     tally.add(volume, old, new)
-    return tally.message(old, new)
+    return tally.message(new)
 
 
 def refuse_deletions(found: pb.Deletions | None) -> None:
