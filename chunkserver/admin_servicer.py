@@ -21,6 +21,7 @@ from curve_py.proto import chunkserver_pb2 as pb
 from curve_py.proto import common_pb2
 from curve_py.proto.activity_pb2 import IoCounters, TakeIoCountersRequest
 from curve_py.proto.chunkserver_pb2_grpc import ChunkserverAdminServicer
+from curve_py.records.by_name import message_from
 from curve_py.types import CONDITION_VOLUMES_MAX, PROTOCOL_VERSION, TRACE_MS_MAX, uuid_text
 from curve_py.volume_map import check_numeric_address
 
@@ -241,13 +242,10 @@ class AdminServicer(ChunkserverAdminServicer):
         done = await self._store.change_members(
             request.copyset_id, change, member, request.voters_min
         )
-        return pb.ChangeMembersResponse(
-            applied=done.applied,
+        return message_from(
+            pb.ChangeMembersResponse,
+            done,
             leader_store_id=b"" if done.applied else done.leader or b"",
-            busy=done.busy,
-            config_index=done.config_index,
-            voters=done.voters,
-            learners=done.learners,
         )
 
     async def RemoveReplica(
@@ -273,16 +271,7 @@ class AdminServicer(ChunkserverAdminServicer):
         )
         if done.absent:
             raise UnavailableError("The store does not serve at present.")
-        return pb.WriteOffMembersResponse(
-            leads=done.leads,
-            last_term=done.last_term,
-            last_index=done.last_index,
-            why=done.why,
-            has_content=done.has_content,
-            damaged=done.damaged,
-            contradicted=done.contradicted,
-            term=done.term,
-        )
+        return message_from(pb.WriteOffMembersResponse, done)
 
     async def TransferLeader(
         self, request: pb.TransferLeaderRequest, _: Any

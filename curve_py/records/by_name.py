@@ -1,4 +1,8 @@
-"""Fills a record from a protocol message, whose fields mostly have the same names."""
+"""Converts between records and protocol messages, whose fields mostly have the same names.
+
+The caller gives the values that differ. A field that neither the caller nor the source has raises
+AttributeError, so a new or renamed field is never left out silently.
+"""
 
 from __future__ import annotations
 
@@ -11,15 +15,22 @@ if TYPE_CHECKING:
     from google.protobuf.message import Message
 
 _Record = TypeVar("_Record", bound="DataclassInstance")
+_Message = TypeVar("_Message", bound="Message")
 
 
 def record_from(kind: type[_Record], message: Message, /, **values: Any) -> _Record:
-    """Copies each field that `values` lacks, and raises AttributeError if the message lacks it too.
-    A repeated field becomes a tuple, and a map becomes a dict.
-    """
+    """A repeated field becomes a tuple, and a map becomes a dict."""
     for field in fields(kind):
         if field.name not in values:
             values[field.name] = _plain(getattr(message, field.name))
+    return kind(**values)
+
+
+def message_from(kind: type[_Message], record: object, /, **values: Any) -> _Message:
+    """A value of None leaves its field unset."""
+    for name in kind.DESCRIPTOR.fields_by_name:
+        if name not in values:
+            values[name] = getattr(record, name)
     return kind(**values)
 
 

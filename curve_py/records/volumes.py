@@ -137,12 +137,7 @@ def volume_info(message: pb.Volume) -> VolumeInfo:
         ),
         content=_CONTENTS.get(message.content, "unknown"),
         publications=tuple(
-            PublicationInfo(
-                publication.node_id,
-                _MODE_FROM_PROTO[publication.mode],
-                publication.single_node,
-                publication.published_at_ms,
-            )
+            record_from(PublicationInfo, publication, mode=_MODE_FROM_PROTO[publication.mode])
             for publication in message.publications
         ),
         source=message.source_name,

@@ -18,6 +18,7 @@ from curve_py.access.credential import Credential
 from curve_py.proto import chunkserver_pb2 as pb
 from curve_py.proto import chunkserver_pb2_grpc, common_pb2
 from curve_py.proto.activity_pb2 import ByCopyset, IoCounters, TakeIoCountersRequest
+from curve_py.records.by_name import record_from
 from curve_py.service.channel import AsyncSignedChannel
 from curve_py.service.connection_options import OWN_CONNECTION
 from curve_py.service.rpc_errors import from_rpc_error
@@ -277,16 +278,7 @@ class GrpcChunkserverGateway:
             term=term,
         )
         answer = await self._call(address, "WriteOffMembers", request, _CALL_SECONDS)
-        return Survivor(
-            answer.leads,
-            answer.last_term,
-            answer.last_index,
-            answer.why,
-            answer.has_content,
-            answer.damaged,
-            answer.contradicted,
-            answer.term,
-        )
+        return record_from(Survivor, answer)
 
     async def transfer_leader(
         self, address: str, store_id: bytes, copyset_id: int, to_store_id: bytes

@@ -10,6 +10,7 @@ from curve_py.proto import common_pb2, meta_pb2
 from curve_py.proto.snapshot_pb2 import SnapshotSchedule
 from curve_py.proto.transfer_pb2 import BackupTarget
 from curve_py.qos import NO_LIMITS
+from curve_py.records.by_name import message_from
 from curve_py.types import PROTOCOL_VERSION, volume_uuid
 from metaserver.domain.reach import copyset_count
 from metaserver.domain.repositories import backup_key
@@ -68,35 +69,23 @@ def any_content_of(value: meta_pb2.VolumeContent) -> VolumeContent:
 
 def attachment_message(volume: Volume, attachment: Attachment) -> meta_pb2.Attachment:
     active = volume.is_active(attachment)
-    return meta_pb2.Attachment(
+    return message_from(
+        meta_pb2.Attachment,
+        attachment,
         id=attachment.attachment_id,
-        volume_id=attachment.volume_id,
-        epoch=attachment.epoch,
         mode=_MODES[attachment.mode],
         state=meta_pb2.ATTACH_STATE_ACTIVE if active else meta_pb2.ATTACH_STATE_PENDING,
-        holder=attachment.holder,
-        attached_at_ms=attachment.attached_at_ms,
-        node_id=attachment.node_id,
-        host=attachment.host,
-        zone=attachment.zone,
     )
 
 
 def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
     export = state.exports.get(volume.volume_id)
     host_nqns = {host.node_id: host.nqn for host in export.hosts} if export else {}
-    return meta_pb2.Volume(
+    return message_from(
+        meta_pb2.Volume,
+        volume,
         id=volume.volume_id,
-        name=volume.name,
-        pool_id=volume.pool_id,
         pool_name=state.pools[volume.pool_id].name,
-        size_bytes=volume.size_bytes,
-        stripe_unit_bytes=volume.stripe_unit_bytes,
-        stripe_count=volume.stripe_count,
-        region_chunks=volume.region_chunks,
-        placement_id=volume.placement_id,
-        created_at_ms=volume.created_at_ms,
-        version=volume.version,
         attachments=[attachment_message(volume, a) for a in volume.attachments],
         uuid=volume_uuid(state.cluster.cluster_id, volume.volume_id) if state.cluster else "",
         labels=dict(volume.labels),
@@ -114,18 +103,13 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
         is_share=volume.volume_id in state.shares,
         is_exported=export is not None,
         is_snapshot=volume.snapshot is not None,
-        source_name=volume.source_name,
-        source_id=volume.source_id,
-        flattening=volume.flattening,
         load_id=load.transfer_id if (load := state.load_of(volume.volume_id)) else 0,
         snapshot_count=len(state.snapshots.find(By.VOLUME_ID, volume.volume_id)),
         schedules=[schedule_message(state, each) for each in volume.schedules if not each.policy],
         policy_schedules=[schedule_message(state, e) for e in volume.schedules if e.policy],
         qos=None if volume.qos == NO_LIMITS else asdict(volume.qos),
         copyset_count=copyset_count(state.pools[volume.pool_id], volume),
-        sector_bytes=volume.sector_bytes,
         mirror=volume.mirror.name if volume.mirror else "",
-        is_standby=volume.is_standby,
         was_loaded=volume.branch is not None and volume.branch.loads,
     )
 

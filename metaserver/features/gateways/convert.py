@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from curve_py.errors import InvalidError
 from curve_py.nvme import parse_host_nqn, parse_key, subsystem_nqn
 from curve_py.proto import gateway_pb2 as pb
+from curve_py.records.by_name import message_from
 from curve_py.types import volume_uuid
 from curve_py.volume_map import check_numeric_address
 from metaserver.domain.limits import check_name
@@ -69,14 +70,13 @@ def export_message(state: MetaState, heartbeats: GatewayHeartbeats, export: Expo
         path.misdirected_hosts.extend(sorted(report.misdirected_hosts))
         path.failure = report.failure
         rivals.update({each.nqn: each for each in report.rival_hosts})
-    return pb.Export(
-        volume_id=export.volume_id,
+    return message_from(
+        pb.Export,
+        export,
         name=volume.name,
         uuid=uuid,
         nqn=subsystem_nqn(uuid),
         size_bytes=volume.size_bytes,
-        read_only=export.read_only,
-        any_host=export.any_host,
         hosts=[
             pb.ExportHost(
                 nqn=host.nqn,
@@ -88,11 +88,6 @@ def export_message(state: MetaState, heartbeats: GatewayHeartbeats, export: Expo
             for host in export.hosts
         ],
         paths=paths,
-        active=export.active,
-        generation=export.generation,
-        failovers=export.failovers,
-        published=export.published,
-        pinned=export.pinned,
         ready=heartbeats.is_ready(export),
         problem=heartbeats.problem_of(export, volume),
         lost_hosts=heartbeats.lost_hosts(export),

@@ -12,6 +12,7 @@ from curve_py import clock
 from curve_py.errors import ErrorKind, InvalidError
 from curve_py.proto import mirror_pb2 as pb
 from curve_py.qos import QosLimits, check_limits
+from curve_py.records.by_name import message_from
 from curve_py.types import MIRROR_ROUND_PATTERN, REGION_CHUNKS
 from metaserver.api.convert import target_message
 from metaserver.domain import mirrors
@@ -119,26 +120,19 @@ def work_message(state: MetaState, sightings: Sightings, mirror: Mirror) -> pb.M
     assert state.cluster is not None
     now = clock.now_ms()
     is_wanted = is_due(mirror.schedule, now) or mirrors.has_changed_members(state, mirror)
-    return pb.MirrorWork(
-        name=mirror.name,
-        mirror_id=mirror.mirror_id,
-        site=mirror.site,
+    return message_from(
+        pb.MirrorWork,
+        mirror,
         cluster=state.cluster.name,
-        role=mirror.role,
-        version=mirror.version,
-        token=mirror.token,
-        holder=mirror.holder,
         every_seconds=mirror.schedule.every_seconds,
-        since_ms=mirror.since_ms,
         halted=bool(mirror.halted) or sightings.is_of_copy(mirror),
         rounds=map(_round_message, mirror.rounds),
         current=_round_message(mirror.current) if mirror.current else None,
-        cursor=mirror.cursor,
         due_in_ms=0 if is_wanted else mirror.schedule.next_at_ms - now,
         now_ms=now,
-        synced_at_ms=mirror.synced_at_ms,
         follows=True,
         gaps=islice(_for_primary(sightings, mirror), _GAPS_MAX),
+        parts=None,
     )
 
 
@@ -152,14 +146,7 @@ def _for_primary(sightings: Sightings, mirror: Mirror) -> Iterator[str]:
 
 
 def _round_message(each: Round) -> pb.MirrorRound:
-    return pb.MirrorRound(
-        id=each.round_id,
-        taken_at_ms=each.taken_at_ms,
-        document=each.document,
-        sha256=each.sha256,
-        final=each.final,
-        full=each.full,
-    )
+    return message_from(pb.MirrorRound, each, id=each.round_id)
 
 
 def part_messages(state: MetaState, mirror: Mirror) -> Iterator[pb.MirrorPart]:

@@ -9,6 +9,7 @@ from typing import Any
 from curve_py import clock
 from curve_py.proto import policy_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
+from curve_py.records.by_name import message_from
 from metaserver.api.conditions import safe_remotes
 from metaserver.api.convert import request_id_of, target_message
 from metaserver.api.rpc import PROVISIONERS, VIEWERS, Calls, rpc, to
@@ -109,23 +110,18 @@ class PolicyCalls(Calls):
         if suspects is None:
             suspects = await find_suspects(state, self._workers)
         volume_count, troubles = await survey(state, self._workers, policy, suspects)
-        return pb.Policy(
-            name=policy.name,
-            revision=policy.revision,
+        return message_from(
+            pb.Policy,
+            policy,
             selector=asdict(policy.selector),
-            cron=policy.cron,
-            time_zone=policy.time_zone,
-            every_seconds=policy.every_seconds,
-            keep=policy.keep,
             backup=target_message(state, policy.backup) if policy.backup else None,
             verify_every_seconds=policy.verify_every_seconds if policy.backup else 0,
             owner=policy.owner.key,
-            key_pool=policy.key_pool,
             paused=is_stopped(state, policy),
             paused_by_user=policy.paused,
-            managed_by=policy.managed_by,
             next_at_ms=0 if policy.paused else policy.runs.next_at_ms,
             ran_at_ms=policy.runs.began_at_ms,
             volume_count=volume_count,
             troubles=troubles,
+            deletions=None,
         )

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Sequence
 
 from curve_py.errors import InvalidError
 from curve_py.proto import share_pb2 as pb
+from curve_py.records.by_name import message_from
 from curve_py.types import NODE_CHARACTERS_MAX, volume_uuid
 from metaserver.domain.state import MetaState
 from metaserver.features.shares.heartbeats import ShareHeartbeats, mounted_by_hand
@@ -135,13 +136,7 @@ def add_details(
     ids = {directory.directory_id for directory in directories}
     message.directories.extend(directory_messages(heartbeats, share, directories))
     message.clients.extend(
-        pb.ShareClient(
-            node_id=client.node_id,
-            directory_id=client.directory_id,
-            read_only=client.read_only,
-            single_node=client.single_node,
-            address=client.address,
-        )
+        message_from(pb.ShareClient, client)
         for client in share.clients
         if only is None or client.directory_id in ids
     )
