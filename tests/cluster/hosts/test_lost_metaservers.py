@@ -14,6 +14,7 @@ from cluster.hosts.systemd_hosts import REINSTALL, healthy, metaservers
 from harness.wait import eventually
 
 from curve_py.client import Cluster
+from curve_py.discovery.client_settings import read_client_settings
 from curve_py.service.restore_mark import RESTORE_MARK
 
 CONTENT = b"kept" * 1024
@@ -54,6 +55,9 @@ def test_one_command_for_each_metaserver_and_one_for_the_restore(machines, tmp_p
         with c.volumes().open("data") as volume:
             volume.write(0, CONTENT)
     assert "its log is newer" in two.refusal("init", "--restore")
+    eventually(  # a service asks for the list only every few seconds
+        lambda: len(read_client_settings(one.layout).metaservers) == 2, "both metaservers are known"
+    )
 
     # The second host gets a new system disk, and the first one only loses a directory.
     keyring = shutil.copy(two.layout.secret_file, tmp_path / "keyring")
