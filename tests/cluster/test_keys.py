@@ -213,9 +213,15 @@ def test_a_node_reaches_only_what_is_published_to_it(cluster):
     cluster.curve("volume", "publish", "ours", "--node", "n1", "--read-only")
     call(root, "PublishVolume", volume_id=theirs, node_id="n2", mode=EXCLUSIVE)
     header = {"request_id": os.urandom(16)}
-    as_other = {"volume_id": theirs, "node_id": "n2", "mode": EXCLUSIVE, "holder": "h"}
+    as_other = {
+        "volume_id": theirs,
+        "node_id": "n2",
+        "mode": EXCLUSIVE,
+        "holder": "h",
+        "steal": False,
+    }
     foreign = call(other, "AttachVolume", header=header, **as_other).attachment.id
-    good = {"volume_id": ours, "node_id": "n1", "mode": READ_ONLY, "holder": "h"}
+    good = {"volume_id": ours, "node_id": "n1", "mode": READ_ONLY, "holder": "h", "steal": False}
     for change in (
         {"volume_id": theirs},
         {"name": "theirs"},
@@ -246,7 +252,7 @@ def test_a_node_reaches_only_what_is_published_to_it(cluster):
 
 def test_services_reach_no_volume_that_is_not_assigned(cluster, clients):
     cluster.root.volumes().create("idle", MIB)
-    attach = {"name": "idle", "mode": READ_ONLY, "holder": "task 1 (backup)"}
+    attach = {"name": "idle", "mode": READ_ONLY, "holder": "task 1 (backup)", "steal": False}
     for letter in "PGW":
         forbidden(clients[letter], "AttachVolume", **attach)
     with pytest.raises(FencedError):
@@ -302,7 +308,14 @@ def test_health_names_only_the_volumes_of_a_keys_pool(cluster, clients):
     root, tenant, stalls = cluster.root, clients["v"], []
     for name, pool in (("slow-in", "own"), ("slow-out", "default")):
         volume_id = root.volumes().create(name, MIB, pool=pool).volume_id
-        call(root, "AttachVolume", name=name, mode="ATTACH_MODE_EXCLUSIVE", holder="test")
+        call(
+            root,
+            "AttachVolume",
+            name=name,
+            mode="ATTACH_MODE_EXCLUSIVE",
+            holder="test",
+            steal=False,
+        )
         epoch = root.volumes().get(name).attachments[0].epoch
         stalls.append({"volume_id": volume_id, "epoch": epoch, "stall": {"waited_ms": 4000}})
 

@@ -36,7 +36,7 @@ for token in sys.stdin.read().split():
 ATTACH = f"""{CONNECT}
 from curve_py.proto import meta_pb2 as pb
 request = pb.AttachVolumeRequest(
-    name=sys.argv[1], node_id=sys.argv[2], holder="test", mode=pb.ATTACH_MODE_READ_ONLY
+    name=sys.argv[1], node_id=sys.argv[2], holder="test", mode=pb.ATTACH_MODE_READ_ONLY, steal=False
 )
 client.call("AttachVolume", request)
 """

@@ -64,6 +64,7 @@ from metaserver.features.attachments.records import Attachment, AttachMode, Node
 from metaserver.features.attachments.users import check_unused, end_predecessors
 from metaserver.features.volumes.records import VolumeContent
 from metaserver.service.acting_key import acting_key, own_request_id
+from metaserver.service.cluster_version import too_old
 
 _HOLDER_CHARACTERS_MAX = 256
 
@@ -163,6 +164,8 @@ class AttachmentCalls(Calls):
         if key and mirrors.is_worker(request.holder):  # whose attachments make no events
             check_role(key, "StepMirror")
         state = await self._replicator.read_barrier()
+        if not (request.knows_exact_size or request.HasField("steal")):  # before version 0.4.0
+            raise too_old("This client")
         check_raw_attach(state, request)
         command = AttachVolume(
             request_id=request_id_of(request.header),

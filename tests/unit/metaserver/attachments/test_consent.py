@@ -19,7 +19,9 @@ SCRIPT = "host pid {} script.py"
 
 
 async def attach(cluster, holder="old", name="v", mode=pb.ATTACH_MODE_EXCLUSIVE, **fields):
-    request = pb.AttachVolumeRequest(name=name, holder=holder, mode=mode, **fields)
+    request = pb.AttachVolumeRequest(
+        knows_exact_size=True, name=name, holder=holder, mode=mode, **fields
+    )
     return (await cluster.call("AttachVolume", request)).attachment
 
 
@@ -58,7 +60,7 @@ def test_older_clients_keep_their_rights_until_the_upgrade_is_complete():
     world = World()
     world.run(REQUIRE_FLOOR)
     world.create("v", labels=tuple(ENCRYPTED.items()))
-    request = pb.AttachVolumeRequest(name="v", mode=pb.ATTACH_MODE_EXCLUSIVE)
+    request = pb.AttachVolumeRequest(knows_exact_size=True, name="v", mode=pb.ATTACH_MODE_EXCLUSIVE)
     assert may_steal(world.state, request)
     check_raw_attach(world.state, request)
     request.steal = request.raw = False
@@ -165,3 +167,9 @@ async def test_a_volume_that_its_user_has_decrypted_is_marked(cluster):
     assert (await cluster.call("SetVolumeContent", request)).labels == ENCRYPTED | {"owner": "ada"}
     with pytest.raises(ConflictError, match="is encrypted"):
         await attach(cluster, raw=False)
+
+
+async def test_a_client_before_0_4_is_told_to_upgrade(cluster):
+    request = pb.AttachVolumeRequest(name="v", holder="old", mode=pb.ATTACH_MODE_EXCLUSIVE)
+    with pytest.raises(ConflictError, match="too old"):
+        await cluster.call("AttachVolume", request)

@@ -100,7 +100,9 @@ async def volumes(rpc, rest, url):
     await rpc("RegisterNode", node_id="n", zone="z", volumes_max=1)
     on_node = one | {"node_id": "n", "mode": ATTACH_MODE_EXCLUSIVE}
     await rpc("PublishVolume", **on_node)
-    held = (await rpc("AttachVolume", holder="agent", published=True, **on_node)).attachment
+    held = (
+        await rpc("AttachVolume", holder="agent", steal=False, published=True, **on_node)
+    ).attachment
     for call in ("GetVolumeMap", "WatchVolumeMap"):
         await rpc(call, attachment_id=held.id, epoch=held.epoch, **one)
     await rpc("ReportStall", epoch=held.epoch, **one)
