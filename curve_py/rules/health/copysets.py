@@ -70,7 +70,8 @@ def _obstacle(note: str, need: RecoveryNeed, survey: Survey) -> Draft:
         return short_of_space(found, pools)
     stores = (each for pool in pools for each in survey.stores_of(pool))
     away = (each for each in stores if each.state != pb.CHUNKSERVER_STATE_UP)
-    return found.due_to(ABSENT, *map(store_id, away))
+    found = found.due_to(ABSENT, *map(store_id, away))
+    return found.due_to("failure_domain_shared", need.pool) if need.kind == "domain" else found
 
 
 def _unblocking(need: RecoveryNeed, survey: Survey) -> list[Advice]:

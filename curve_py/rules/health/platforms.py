@@ -73,7 +73,8 @@ class Site:
                 action = Action.INVESTIGATE if each.argv else each.action
                 plain = RemedyStep(action, self._filled(words, each.text, alike), each.subject)
             elif own in self.local and each.action == Action.START:
-                plain = replace(plain, text=f"{each.text} with `curve up`")
+                text = f"{each.text} with `curve up` (kill its process first if that hangs)"
+                plain = replace(plain, text=text)
             if plain.text:
                 yield plain
 

@@ -29,7 +29,7 @@ def name_unreachable(draft: Draft) -> None:
             for copyset_id in islice(draft.board.held[store.store_id], _APART_LOOKS)
         ):
             draft.note_once(
-                f"{store.name} is heard, but not by the leaders of its copysets: if that "
+                f"{store.name} is not heard by the leaders of its copysets: if it is up and that "
                 "lasts, check that chunkservers reach its data address, or drain it"
             )
         if store.view.state not in silent or looked >= _LOST_MAX:

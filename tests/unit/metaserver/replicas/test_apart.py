@@ -42,9 +42,9 @@ async def test_it_can_be_drained(setup: Setup) -> None:
     await setup.run_until(lambda: not setup.held(apart) and setup.is_whole())
 
 
-async def test_a_dead_one_is_not_called_heard(setup: Setup) -> None:
+async def test_a_dead_one_is_not_blamed_on_the_network(setup: Setup) -> None:
     def is_named() -> bool:
-        return any("is heard" in note for note in setup.journal.progress().notes)
+        return any("data address" in note for note in setup.journal.progress().notes)
 
     await setup.run_until(is_named)
     setup.world.dead.add(setup.world.stores[1])

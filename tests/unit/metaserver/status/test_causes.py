@@ -91,7 +91,7 @@ def test_a_server_of_one_machine_is_started_with_curve_up():
     status, nodes = three_hosts()
     status.chunkservers[0].MergeFrom(pb.Chunkserver(state=DOWN, data_address="127.0.0.1:2"))
     [found] = diagnose(Survey(status, nodes)).findings
-    assert found.remedy.startswith("Start it with `curve up`.")
+    assert found.remedy.startswith("Start it with `curve up` (")
 
 
 @pytest.mark.parametrize(
