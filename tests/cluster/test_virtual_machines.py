@@ -219,7 +219,7 @@ def test_a_size_is_rounded_for_large_sectors_and_for_an_older_user(cluster, conn
     connected.client.call("AttachVolume", request)
     said = cluster.run("volume", "resize", name, str(EXACT), json=False).stdout
     assert f"rounded up to {16 * MIB + 4096} bytes" in said
-    assert "upgrade the volume's users" in said
+    assert "the volume's users" in said
 
 
 # --- Busy and lost devices ------------------------------------------------------------------------

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import select
 import shutil
 import signal
 import subprocess
@@ -242,10 +243,12 @@ class CsiNode:
 
     def kill_agent(self) -> None:
         """With what keeps its devices alive: they are dead."""
-        worker = self.agent_worker
-        self._processes["agent"].kill()
-        self._processes["agent"].wait()
-        os.kill(worker, signal.SIGKILL)
+        with open(os.pidfd_open(self.agent_worker), "rb", buffering=0) as worker:
+            self._processes["agent"].kill()
+            self._processes["agent"].wait()
+            signal.pidfd_send_signal(worker.fileno(), signal.SIGKILL)
+            # It has the directory's lock until it has exited.
+            assert select.select([worker], [], [], CALL_SECONDS)[0]
 
     def call(self, method: str, request: Any, seconds: float = CALL_SECONDS) -> Any:
         """One call of any service. Raises grpc.RpcError."""
