@@ -13,7 +13,7 @@ from typing import Annotated, Any, ClassVar
 import typer
 import typer.core
 
-from curve_py.cli import completion, plain_values
+from curve_py.cli import completion
 from curve_py.cli.output import PROGRAM, Output
 from curve_py.launch import load
 
@@ -28,10 +28,6 @@ class _Group(typer.core.TyperGroup):
     sections: ClassVar[dict[str, list[str]]] = {}
 
     _wants_only_help = False
-
-    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        plain_values.add_to(self.get_params(ctx))
-        return super().parse_args(ctx, args)
 
     def list_commands(self, ctx: Any) -> list[str]:
         return [*self.verbs, *(name for name in self.commands if name not in self.verbs)]

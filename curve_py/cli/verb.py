@@ -16,7 +16,6 @@ import typer
 import typer.core
 import typer.main
 
-from curve_py.cli import plain_values
 from curve_py.cli.idle_options import idle_options
 from curve_py.cli.options import DirOption, MetaserversOption, SecretOption, YesOption
 from curve_py.cli.output import Output
@@ -45,7 +44,6 @@ class Verb(typer.core.TyperCommand):
         if self.name in _REPLACING and not ctx.resilient_parsing:
             for found in filter(None, map(_INCREMENT.fullmatch, args)):
                 refuse_increment(found[1])
-        plain_values.add_to(self.get_params(ctx))
         left: list[str] = super().parse_args(ctx, list(args))
         if not ctx.resilient_parsing:
             texts, _, given = self.make_parser(ctx).parse_args(list(args))

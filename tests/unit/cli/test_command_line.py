@@ -16,10 +16,10 @@ import pytest
 import typer
 from harness.paths import ROOT
 
-from curve_py.cli import plain_values, tree
+from curve_py.cli import tree
 from curve_py.cli.main import main
 from curve_py.client import Cluster
-from curve_py.errors import ConfigError, CurveError
+from curve_py.errors import ConfigError
 from curve_py.host import doctor
 from curve_py.launch import launch
 from curve_py.native_errors import native_error
@@ -50,17 +50,17 @@ def test_a_command_loads_only_what_it_needs() -> None:
     assert "There is no cluster in /-." in done.stderr
 
 
-_SLOW_TO_LOAD = ("pydantic", "curve_py.rules.health.diagnosis", "curve_py.client.backups")
+_SLOW_TO_LOAD = ("curve_py.rules.health.diagnosis", "curve_py.client.backups")
 
 
 @pytest.mark.parametrize(
     ("line", "own_modules_max", "unwanted"),
     [
-        ("--help", 15, ("grpc", "asyncio")),
-        ("volume --help", 15, ("grpc", "asyncio")),
-        ("volume lsit", 15, ("grpc", "asyncio")),
-        ("volume <TAB>", 15, ("grpc", "asyncio")),
-        ("<TAB>", 15, ("grpc", "asyncio")),
+        ("--help", 15, ("grpc", "asyncio", "pydantic")),
+        ("volume --help", 15, ("grpc", "asyncio", "pydantic")),
+        ("volume lsit", 15, ("grpc", "asyncio", "pydantic")),
+        ("volume <TAB>", 15, ("grpc", "asyncio", "pydantic")),
+        ("<TAB>", 15, ("grpc", "asyncio", "pydantic")),
         ("volume show <TAB>", 115, ()),
         ("volume list --pool p -l a=b --metaservers {address} --secret {secret}", 140, ()),
         ("health --help", 130, ()),
@@ -101,33 +101,11 @@ def test_everyday_commands_import_little(line, own_modules_max, unwanted, tmp_pa
 
 
 @pytest.mark.parametrize("verb", VERBS, ids=" ".join)
-def test_a_group_lists_the_help_of_each_verb_and_converts_values_as_typer_does(verb):
+def test_a_group_lists_the_help_of_each_verb(verb):
     group = typer.main.get_command(tree.app)
     group = group.commands[verb[0]] if verb[1:] else group
     command = group.get_command(None, verb[-1])
     assert group._listed(verb[-1]).help == command.help
-
-    def outcome(parameter, value):
-        try:
-            return repr(parameter.get_runtime_param().coerce(value, param=parameter, ctx=None))
-        except (typer.BadParameter, CurveError) as error:
-            return str(error)
-
-    texts = ["", "0", "7", "-1", "9" * 12, "5m", "a//b/"]
-    for parameter in command.params:
-        is_many = parameter.multiple or parameter.nargs == -1
-        values = [[], *([each, "1"] for each in texts)] if is_many else texts
-        if not is_many:
-            values = [*values, *map(str, parameter.type_descriptor.choices or ())]
-        values = [None, parameter.default, *values]
-        expected = [outcome(parameter, value) for value in values]
-        for value, wanted in zip(values, expected, strict=True):
-            plain_values.add_to([parameter])
-            assert outcome(parameter, value) == wanted
-        if not isinstance(parameter.default, bool):  # else each run of the verb loads Pydantic
-            assert (
-                plain_values._converted(parameter.default, parameter) is not plain_values._NOT_PLAIN
-            )
 
 
 def test_an_interrupt_is_quiet_while_modules_load(tmp_path: Path) -> None:
