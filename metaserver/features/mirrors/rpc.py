@@ -69,6 +69,15 @@ class MirrorCalls(MirrorCallsBase):
         if mirror := self._state.mirrors.get(name):
             self._sightings.wake(mirror)
 
+    async def _confirmed(self, name: str, context: Any) -> Mirror:
+        """For a call that a split or a stop would fail. The other cluster may have mended that
+        since the worker last looked.
+        """
+        mirror = await self._mirror(name)
+        if self._sightings.of(mirror).state:
+            await self._sightings.fresh(mirror, min(_LOOK_SECONDS, seconds_left(context) / 2))
+        return need_mirror(self._state, name)
+
     @rpc(VIEWERS, MIRROR)
     async def GetMirror(self, request: pb.MirrorRequest, _: Any) -> pb.Mirror:
         await self._replicator.read_barrier()
@@ -85,7 +94,7 @@ class MirrorCalls(MirrorCallsBase):
         return pb.MirrorList(mirrors=found)
 
     @rpc(to(*PROVISIONERS, when=safe_remotes), MIRROR_AND_VOLUMES)
-    async def CreateMirror(self, request: pb.CreateMirrorRequest, _: Any) -> pb.Mirror:
+    async def CreateMirror(self, request: pb.CreateMirrorRequest, context: Any) -> pb.Mirror:
         request_id, volumes = request_id_of(request.header), _named(request.volumes)
         if not re.fullmatch("([0-9a-f]{16})?", request.follows):
             raise InvalidError("The id of a mirror has 16 hexadecimal digits.")
@@ -111,17 +120,20 @@ class MirrorCalls(MirrorCallsBase):
             copied_at_ms=self._sightings.copied_at_ms(),
         )
         await self._change(request.name, command)
+        await self._confirmed(request.name, context)
         return self._message(request.name)
 
     @rpc(PROVISIONERS, MIRROR)
-    async def SyncMirror(self, request: pb.MirrorRequest, _: Any) -> pb.Mirror:
-        request_id, mirror = request_id_of(request.header), await self._mirror(request.name)
+    async def SyncMirror(self, request: pb.MirrorRequest, context: Any) -> pb.Mirror:
+        request_id = request_id_of(request.header)
+        mirror = await self._confirmed(request.name, context)
         await self._change(mirror.name, roles.SyncMirror(request_id, clock.now_ms(), mirror.name))
         return self._message(mirror.name)
 
     @rpc(PROVISIONERS, MIRROR)
-    async def DemoteMirror(self, request: pb.MirrorRequest, _: Any) -> pb.Mirror:
-        request_id, mirror = request_id_of(request.header), await self._mirror(request.name)
+    async def DemoteMirror(self, request: pb.MirrorRequest, context: Any) -> pb.Mirror:
+        request_id = request_id_of(request.header)
+        mirror = await self._confirmed(request.name, context)
         verdict = self._sightings.verdict(mirror)
         if mirror.role is MirrorRole.PRIMARY and verdict.state in ("split", "stopped"):
             message = f"Mirror '{mirror.name}' cannot send a final round. {verdict.problem}"
@@ -268,7 +280,18 @@ class MirrorCalls(MirrorCallsBase):
         await settle(self._replicator, name)
         message = self._message(name)
         message.kept_as = kept_as if mirror.role is MirrorRole.RESYNCING else ""
+        await self._await_publication(name, context)
         return message
+
+    async def _await_publication(self, name: str, context: Any) -> None:
+        """Until the repository has this side's new role, the other cluster still finds a split. The
+        worker reports a sighting only once it has published that role.
+        """
+
+        def is_published() -> bool:
+            return bool(self._sightings.of(need_mirror(self._state, name)).after_ms)
+
+        await until(self._replicator, is_published, min(_LOOK_SECONDS, seconds_left(context) / 2))
 
     @rpc(PROVISIONERS, MIRROR_MEMBERS)
     async def DisableMirror(self, request: pb.DisableMirrorRequest, _: Any) -> Empty:

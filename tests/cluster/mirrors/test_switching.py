@@ -86,8 +86,6 @@ def test_a_forced_promotion_in_mid_round_and_the_resync_after_it(sites, url):
     assert (a.read("v"), b.read("v")) == (diverged, winning)
 
     kept_as = a.curve("mirror", "resync", "m")["mirror"]["kept_as"]
-    b.client.client.call("SyncMirror", MirrorRequest(name="m"))
-    b.mirror_once("m", lambda mirror: mirror.state != "split")
     sync("m", b, a)
     assert a.shown("m") == {"v": winning}
     assert a.read(f"v@{kept_as}") == diverged
@@ -110,6 +108,7 @@ def test_taking_a_demotion_back_says_whether_the_other_cluster_has_taken_over(si
     said = a.run("mirror", "promote", "m", "--force", "--within", "0", json=False).stdout
     assert "was last seen as a primary too" in said
     assert "run `curve mirror resync m` here" in said
+    eventually(lambda: b.client.client.call("SyncMirror", MirrorRequest(name="m")).state == "split")
     a.mirrors.resync("m")
     sync("m", b, a)
 
