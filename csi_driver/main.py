@@ -22,12 +22,14 @@ from csi_driver.in_flight import InFlight
 from csi_driver.mounter.client import Mounter
 from csi_driver.node.devices import Devices
 from csi_driver.node.lost_mounts import LostMounts
+from csi_driver.node.mount_check import MountCheck
 from csi_driver.node.nvme.devices import NvmeDevices
 from csi_driver.node.nvme.initiator import Initiator
 from csi_driver.node.nvme.path_watch import PathWatch
 from csi_driver.node.nvme.routes import Routes
 from csi_driver.node.service import Node
 from csi_driver.node.shares.service import ShareNode
+from csi_driver.node.shares.staleness import Staleness
 from csi_driver.node.shares.takeover_watch import TakeoverWatch
 from csi_driver.node.syncing import follow_sync_orders
 from csi_driver.node.upkeep import Upkeep
@@ -110,14 +112,15 @@ async def serve(settings: CsiSettings, credential: Credential, stop: asyncio.Eve
             in_flight = InFlight()
             watch = TakeoverWatch(agent, mounter)
             shares = ShareNode(settings.node_id, client, agent, mounter, watch)
-            node = Node(settings, client, devices, mounter, in_flight, shares)
+            check = MountCheck(devices, mounter, Staleness(settings.node_id, client, mounter))
+            node = Node(settings, client, devices, mounter, in_flight, shares, check)
             add_NodeServicer_to_server(node, server)
             upkeep = Upkeep(
                 client, devices, mounter, node.growth, in_flight, settings.watch_seconds, registry
             )
             if not await mounter.may_grow_ext4():
                 _log.warning("mounted ext4 does not grow here: CAP_SYS_RESOURCE is missing")
-            lost_mounts = LostMounts(settings, client, devices, mounter, node.unbound)
+            lost_mounts = LostMounts(settings, client, devices, mounter, check, node.unbound)
             tending += [
                 supervisor.keep(lost_mounts.run),
                 supervisor.keep(upkeep.run),

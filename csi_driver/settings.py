@@ -59,7 +59,7 @@ class CsiSettings(ServiceSettings):
         10.0,
         gt=0,
         description="How often mounted file systems are checked for automatic growth and trimming, "
-        "NVMe devices for missing paths, and Pods for lost devices.",
+        "NVMe devices for missing paths, and Pods for dead mounts.",
     )
     sync_before_snapshots: bool = Field(
         True,

@@ -312,8 +312,9 @@ def trim_step(target: str, kind: str, seconds: float = QUICK_SECONDS / 2) -> int
 
 
 def usage(target: str) -> dict[str, int]:
-    """Raises CommandError "dead" when the device behind it is gone."""
+    """Raises CommandError "dead" if the file system has shut down, or its device is gone."""
     try:
+        _check_running(target)
         found = os.statvfs(target)
     except OSError as error:
         raise _of_os_error(target, error) from None
@@ -325,6 +326,20 @@ def usage(target: str) -> dict[str, int]:
         "available_inodes": found.f_favail,
         "used_inodes": found.f_files - found.f_ffree,
     }
+
+
+def _check_running(target: str) -> None:
+    """A file system that has shut down still answers statfs. XFS then fails stat. ext4 fails
+    getxattr, which is all that shows it before Linux 6.15. Neither call waits for a freeze.
+    """
+    number = os.stat(target).st_dev
+    name = Path(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}").resolve().name
+    if Path("/sys/fs/ext4", name).exists():  # on XFS, getxattr can wait for the log
+        try:
+            os.getxattr(target, _BOUND_ATTRIBUTE)
+        except OSError as error:
+            if error.errno == errno.EIO:
+                raise
 
 
 def look(path: str, follow: bool = True) -> tuple[str, tuple[int, int], int]:

@@ -7,6 +7,8 @@ would keep the mount and its NFS client alive after the share has left the node.
 
 from __future__ import annotations
 
+import errno
+import os
 from pathlib import Path
 
 from csi_driver.mounter import mount_options
@@ -44,5 +46,13 @@ def _why_not_mounted(options: list[str], output: str) -> str:
 
 
 def ask_nfs_server(target: str, seconds: float) -> None:
-    """Calls statfs, which the NFS client never answers from its cache. Raises CommandError."""
-    run(["stat", "--file-system", "--format=%b", target], seconds)
+    """Calls statfs, which the NFS client never answers from its cache.
+
+    Raises CommandError, which is "dead" if the server does not know the mounted directory.
+    """
+    try:
+        run(["stat", "--file-system", "--format=%b", target], seconds)
+    except CommandError as error:
+        if os.strerror(errno.ESTALE) in error.output:
+            raise CommandError("dead", error.message) from None
+        raise

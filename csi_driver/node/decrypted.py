@@ -33,5 +33,5 @@ def vanished(handle: Handle) -> pb.Device:
         volume_id=handle.volume_id,
         volume_uuid=handle.uuid,
         state=pb.DEVICE_STATE_LOST,
-        lost_reason="Its device is gone. Delete the Pods that use it on this node.",
+        lost_reason="Its device is gone.",
     )

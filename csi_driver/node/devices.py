@@ -23,12 +23,13 @@ from csi_driver.request.handle import Handle, Transport
 from curve_py.client.agent import AsyncAgentClient
 from curve_py.errors import CurveError
 from curve_py.linux.kernel_ublk import mark_of
-from curve_py.linux.mount_table import Mount
+from curve_py.linux.mount_table import Mount, mounts_apart_from
 from curve_py.luks.mappings import is_mapping
 from curve_py.luks.passphrase import Passphrase
 from curve_py.proto import agent_pb2 as pb
 from curve_py.records.volumes import AttachMode
 
+SUB_PATHS = "/volume-subpaths/"  # in the targets of the kubelet's own bind mounts
 _AGENT_SECONDS = 1.0  # how long a missing agent may delay the upkeep of other devices
 
 
@@ -188,11 +189,9 @@ class Devices:
                     return Owner.NOBODY  # an earlier device of the volume
                 if mine is None:  # a stopped agent forgets it, which an idle ext4 does not notice
                     await self._mounter.try_reading(path if is_node else mount.source)
-                if not is_node:
-                    await self._mounter.usage(path)
-                    if mount.has_shut_down:
-                        return Owner.NOBODY
-                return Owner.VOLUME
+                return (
+                    Owner.VOLUME if is_node or not await self.has_stopped(mount) else Owner.NOBODY
+                )
             if not is_node:
                 await self._mounter.usage(path)
                 return Owner.ANOTHER
@@ -204,6 +203,37 @@ class Devices:
         # This one was the volume's; who has the number now loses nothing with the mount.
         was_mapping = handle.encrypted and is_mapping(f"/dev{mount.root}")
         return Owner.NOBODY if was_mapping or number[0] in source.majors else Owner.ANOTHER
+
+    async def has_stopped(self, mount: Mount) -> bool:
+        """Whether the mount's file system has shut down, or has become read-only although it was
+        mounted for writing. Raises CsiError if it does not answer.
+        """
+        mounts = [mount]
+        if mount.read_only and "ro" in mount.state:  # only a writable mount shows the change
+            # The kubelet's mount for a subPath can be writable on a file system that never was.
+            table = await self._mounter.mounts()
+            mounts += [m for m in table if m.device == mount.device and SUB_PATHS not in m.target]
+        if any(each.has_shut_down for each in mounts):
+            return True
+        try:
+            await self._mounter.usage(mount.target)
+        except CsiError as error:
+            if not is_dead(error):
+                raise
+            return True
+        return False
+
+    async def is_held_stopped(self, device: pb.Device, staging: str) -> bool:
+        """Whether Pods still have a file system on the device that has stopped. The kernel gives
+        that one to every new mount of the device, so only a new device helps the next Pod.
+        """
+        mounts = await self.mounted(await self._mounter.mounts(), device)
+        held = [
+            each
+            for each in mounts_apart_from(mounts, staging)
+            if each.device == number_of(device) and SUB_PATHS not in each.target
+        ]
+        return bool(held) and await self.has_stopped(held[0])
 
     async def _has_vanished(self, number: tuple[int, int]) -> bool:
         """Whether the kernel has removed the device under a file system that is still mounted."""

@@ -25,6 +25,8 @@ from csi_driver.in_flight import InFlight
 from csi_driver.mounter.client import Mounter
 from csi_driver.node.devices import Devices, Owner, is_dead, number_of
 from csi_driver.node.full_pool import naming_a_full_pool
+from csi_driver.node.mount_check import Fault, MountCheck, raw_mount
+from csi_driver.node.shares.mounts import owner_of
 from csi_driver.node.shares.service import ShareNode
 from csi_driver.node.staging import Staging
 from csi_driver.node.targets import check_only_target, confirm_target
@@ -32,12 +34,12 @@ from csi_driver.proto import csi_pb2 as csi
 from csi_driver.proto.csi_pb2_grpc import NodeServicer
 from csi_driver.request.capabilities import Access, parse_access
 from csi_driver.request.encryption import passphrase_of
-from csi_driver.request.handle import Handle, parse_handle, parse_share_handle
+from csi_driver.request.handle import Handle, ShareHandle, parse_handle, parse_share_handle
 from csi_driver.request.publish_context import CONTEXT_FILE_SYSTEM, CONTEXT_MODE, CONTEXT_READ_ONLY
 from csi_driver.settings import CsiSettings
 from curve_py.backoff import jittered
 from curve_py.errors import CurveError, UnavailableError
-from curve_py.linux.mount_table import Mount, mounts_at
+from curve_py.linux.mount_table import Mount, mounts_apart_from, mounts_at
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.volumes import AttachMode
@@ -68,6 +70,7 @@ class Node(NodeServicer):
         mounter: Mounter,
         in_flight: InFlight,
         shares: ShareNode,
+        check: MountCheck,
     ) -> None:
         self._settings = settings
         self._client = client
@@ -76,6 +79,7 @@ class Node(NodeServicer):
         self._in_flight = in_flight
         self._shares = shares
         self._staging = Staging(client, devices, mounter)
+        self._check = check
         self.growth, self.unbound = self._staging.growth, self._staging.unbound
 
     # --- Stage ----------------------------------------------------------------------------------
@@ -132,6 +136,7 @@ class Node(NodeServicer):
             return csi.NodePublishVolumeResponse()
         handle = _handle_of(request.volume_id)
         async with self._in_flight.holding(str(handle), "mounting"):
+            await self._unmount_if_made_read_only(handle, access, staging)
             mounts = await self._mounter.mounts()
             await self._check_same_kind(request, access, mounts_at(mounts, target), handle)
             if not await self._is_staged(handle, access, mounts_at(mounts, staging), staging):
@@ -167,6 +172,21 @@ class Node(NodeServicer):
                 await self._mounter.make_directory(target)
             await self._mounter.bind(source, target, read_only=reads_only)
         return csi.NodePublishVolumeResponse()
+
+    async def _unmount_if_made_read_only(
+        self, handle: Handle, access: Access, staging: str
+    ) -> None:
+        """After `mount -o remount,ro` on the staging path, and once the Pods have gone, the mount
+        table no longer shows that the file system was mounted for writing.
+        """
+        found = await self._mounter.mounts(staging)
+        if not found or not found[-1].read_only or access.is_block or access.mounts_read_only:
+            return
+        device = await self._devices.find(handle)
+        if device and not device.read_only and found[-1].device == number_of(device):
+            mounts = await self._devices.mounted(await self._mounter.mounts(), device)
+            if not mounts_apart_from(mounts, staging):
+                await self._staging.unmount(handle, staging)
 
     async def _check_same_kind(
         self,
@@ -224,6 +244,8 @@ class Node(NodeServicer):
                 await confirm_target(self._mounter, found[-1], reads_only)
                 return True
             await self._mounter.unmount(target, lazily=True)
+            # A kubelet that restarts publishes again, but the Pod's containers keep what they have.
+            self.unbound[target] = found[-1]
         return False
 
     async def NodeUnpublishVolume(
@@ -236,6 +258,7 @@ class Node(NodeServicer):
             async with self._in_flight.holding(str(handle), "unmounting"):
                 await self._staging.unmount(handle, target)
                 await self._mounter.remove(target)
+                self.unbound.pop(target, None)
         elif share := parse_share_handle(request.volume_id):
             async with self._in_flight.holding(str(share), "unmounting"):
                 await self._shares.unpublish(share, target)
@@ -248,47 +271,65 @@ class Node(NodeServicer):
     ) -> csi.NodeGetVolumeStatsResponse:
         _need(request.volume_id, "volume_id")
         _need(request.volume_path, "volume_path")
+        path = await self._volume_path(request.volume_path)
         if share := parse_share_handle(request.volume_id):
-            return await self._shares.stats(share, await self._volume_path(request.volume_path))
-        device, mount = await self._at_path(request.volume_id, request.volume_path)
-        response = csi.NodeGetVolumeStatsResponse()
-        response.volume_condition.message = "in order"
-        if device.state == agent_pb2.DEVICE_STATE_LOST:
+            response, fault = await self._share_stats(share, path)
+        else:
+            response, fault = await self._device_stats(_handle_of(request.volume_id), path)
+        if fault:
             response.volume_condition.abnormal = True
-            response.volume_condition.message = f"The volume was taken away: {device.lost_reason}"
-        elif device.lost_reason:  # it has no path for now
-            response.volume_condition.abnormal = True
-            response.volume_condition.message = device.lost_reason
-        elif cause := self.growth.postponed.get(device.volume_id):
-            response.volume_condition.abnormal = True
-            response.volume_condition.message = cause
-        if mount is None:
-            size = device.size_bytes
-            response.usage.add(unit=csi.VolumeUsage.BYTES, total=size)
-            return response
-        try:
-            found = await self._mounter.usage(mount.target)
-        except CsiError as error:
-            if not is_dead(error):
-                raise
+            response.volume_condition.message = fault.condition
+        return response
+
+    async def _share_stats(
+        self, handle: ShareHandle, path: str
+    ) -> tuple[csi.NodeGetVolumeStatsResponse, Fault | None]:
+        found = await self._mounter.mounts(path)
+        if not found or owner_of(found[-1]) != handle:
+            raise not_found(f"Volume {handle} is not at {path}.")
+        return await self._shares.stats(handle), await self._check.fault_of(handle, found[-1])
+
+    async def _device_stats(
+        self, handle: Handle, path: str
+    ) -> tuple[csi.NodeGetVolumeStatsResponse, Fault | None]:
+        found = await self._mounter.mounts(path)
+        device = await self._devices.find(handle)
+        mount = await self._mount_of(device, found, path) if device else None
+        asked = mount or next(reversed(found), None)
+        fault = await self._check.fault_of(handle, asked, device) if asked else None
+        if mount is None and fault is None:
+            raise not_found(f"Volume {handle} is not at {path}.")
+        device = device or agent_pb2.Device()
+        # An NVMe device that has no path for now has a `lost_reason` too.
+        warning = device.lost_reason or self.growth.postponed.get(device.volume_id, "")
+        condition = csi.VolumeCondition(abnormal=bool(warning), message=warning or "in order")
+        response = csi.NodeGetVolumeStatsResponse(volume_condition=condition)
+        if fault or mount is None or mount.device != number_of(device):
             response.usage.add(unit=csi.VolumeUsage.BYTES, total=device.size_bytes)
-            response.volume_condition.abnormal = True
-            response.volume_condition.message = error.message
-            return response
-        if mount.has_shut_down:
-            response.volume_condition.abnormal = True
-            response.volume_condition.message = (
-                "The file system has shut down after an error (see the node's kernel log); it is "
-                "mounted anew once no pod of the node uses it."
-            )
+            return response, fault
+        usage = await self._mounter.usage(path)
         for unit, name in ((csi.VolumeUsage.BYTES, "bytes"), (csi.VolumeUsage.INODES, "inodes")):
             response.usage.add(
                 unit=unit,
-                available=found[f"available_{name}"],
-                total=found[f"total_{name}"],
-                used=found[f"used_{name}"],
+                available=usage[f"available_{name}"],
+                total=usage[f"total_{name}"],
+                used=usage[f"used_{name}"],
             )
-        return response
+        return response, None
+
+    async def _mount_of(
+        self, device: agent_pb2.Device, found: list[Mount], path: str
+    ) -> Mount | None:
+        """None unless the device, or its file system, is at `path`. `found` is mounted there."""
+        if found and found[-1].device == number_of(device):
+            return found[-1]
+        try:
+            kind, number, _ = await self._mounter.look(path)
+        except CsiError as error:
+            if not is_dead(error):
+                raise
+            return None
+        return raw_mount(device, path) if (kind, number) == ("device", number_of(device)) else None
 
     async def NodeExpandVolume(
         self, request: csi.NodeExpandVolumeRequest, _: Any
@@ -323,30 +364,6 @@ class Node(NodeServicer):
         if device is None:
             raise not_found(f"There is no volume {handle} on this node.")
         return device
-
-    async def _at_path(self, volume_id: str, path: str) -> tuple[agent_pb2.Device, Mount | None]:
-        """The device, and its mount at `path`; None for a raw block device. Raises NOT_FOUND."""
-        handle = _handle_of(volume_id)
-        device = await self._devices.find(handle)
-        target = await self._volume_path(path)
-        found = await self._mounter.mounts(target)
-        if device is None:
-            if found and await self._devices.owner(found[-1], target, handle) is Owner.NOBODY:
-                reason = "Its device is gone. Delete the Pods that use it on this node."
-                return agent_pb2.Device(state=agent_pb2.DEVICE_STATE_LOST, lost_reason=reason), None
-            raise not_found(f"There is no volume {handle} on this node.")
-        if found and found[-1].device == number_of(device):
-            return device, found[-1]
-        lost = device.state == agent_pb2.DEVICE_STATE_LOST
-        if found and lost:  # perhaps its number has gone
-            owner = await self._devices.owner(found[-1], target, handle)
-            if owner is not Owner.ANOTHER:
-                return device, None
-        # As a raw block device, at whatever path leads to it.
-        kind, number, _ = await self._mounter.look(target)
-        if kind == "device" and number == number_of(device):
-            return device, None
-        raise not_found(f"Volume {volume_id} is not at {path}.")
 
     # --- The node -------------------------------------------------------------------------------
 

@@ -63,7 +63,7 @@ class Staging:
         self._devices = devices
         self._mounter = mounter
         self.growth = Growth(client, mounter)
-        # By target: lost raw block devices that were taken from their Pods, for lost_mounts.py.
+        # By target: dead mounts that only their Pods' containers still have, for lost_mounts.py.
         self.unbound: dict[str, Mount] = {}
 
     # --- Stage ----------------------------------------------------------------------------------
@@ -78,7 +78,7 @@ class Staging:
     ) -> None:
         """The volume attached; with a file system also mounted at `path`. Raises CsiError."""
         volume = await self.volume(handle)
-        await self._clear_lost(handle, path)
+        await self._clear_lost(handle, path, may_unlock=passphrase is not None)
         if not handle.encrypted:
             encryption.check_handle(handle, volume, {})
             encryption.check_plain(volume, passphrase)
@@ -172,15 +172,20 @@ class Staging:
             raise not_found(f"There is no volume {handle} in this cluster.")
         return volume
 
-    async def _clear_lost(self, handle: Handle, path: str) -> None:
-        """The remains of a device whose attachment was taken away, or whose agent died.
+    async def _clear_lost(self, handle: Handle, path: str, *, may_unlock: bool) -> None:
+        """The remains of a device whose attachment was taken away, or whose agent died; and a
+        device on which Pods keep a file system that has stopped.
 
         Other pods' dead file systems stay, and keep the device's number: below them are directories
         of the node, which the pods would go on writing to.
         """
         device = await self._devices.find(handle)
-        if device is None or device.state != agent_pb2.DEVICE_STATE_LOST:
+        if device is None:
             return
+        if device.state != agent_pb2.DEVICE_STATE_LOST:
+            is_renewable = may_unlock or not handle.encrypted
+            if not (is_renewable and await self._devices.is_held_stopped(device, path)):
+                return
         _log.warning("a dead device is replaced", extra={"volume": str(handle)})
         for mount in await self._devices.mounted(await self._mounter.mounts(), device):
             is_node = mount.device != number_of(device)
@@ -213,6 +218,7 @@ class Staging:
                     raise already_exists(f"{path} has the volume mounted in another way.")
                 return True
             await self._mounter.unmount(path, lazily=True)
+            await self._mounter.renew_directory(path)
         return False
 
     async def _prepare(

@@ -1,10 +1,11 @@
-"""Deletes the Pods that hold a lost device, so that their controllers start new ones.
+"""Deletes the Pods whose mount no longer works, so that their controllers start new ones.
 
-A container that restarts keeps its Pod's dead mount, and only a new Pod gets a new device.
+A container that restarts keeps its Pod's dead mount, and only a new Pod gets a new one.
 Invariants: a Pod is deleted only if the plugin of its own node has just named its UID
 (lost_mounts.py), and if it has a claim of that volume. The deletion is an ordinary one, so the
-kubelet stops the Pod first. The count of a workload's replacements is on the Node, so it outlives
-the operator. It has a thread of its own, so that nothing else delays it.
+kubelet stops the Pod first. While a cause such as a full pool breaks each new mount, the pauses
+between a workload's replacements grow. Their times are on the Node, so they outlive the operator.
+It has a thread of its own, so that nothing else delays it.
 """
 
 from __future__ import annotations
@@ -19,19 +20,19 @@ from lightkube.resources.core_v1 import Node, Pod
 
 from csi_driver.operator.events import record_event
 from csi_driver.operator.workloads import Workloads
-from csi_driver.request.handle import parse_handle
+from csi_driver.request.handle import parse_handle, parse_share_handle
 from curve_py import supervisor
+from curve_py.chart import chart_of, own_release
 from curve_py.errors import CurveError
 from curve_py.proto.health_pb2 import DeviceTrouble, GetLostMountsRequest
 from curve_py.service.meta_client import MetaClient
 
 OPT_OUT = "curve.storage/replace-pod"  # an annotation or a label of a Pod, with the value false
 ROUNDS = "curve.storage/replaced-pods"  # on a Node: the times of replacements, by controller
-ROUNDS_MAX = 3  # of one controller on one node, within _WINDOW_SECONDS
-_WINDOW_SECONDS = 3600
+PAUSES_SECONDS = (60, 120, 240, 480, 900)  # after a controller's first round on a node, and so on
+QUIET_SECONDS = 3600  # without a round, after which the pauses begin anew
 _ASK_SECONDS = 5.0
 _AGAIN_SECONDS = 30.0  # between two looks at a Pod that stays
-_BY_HAND = "Delete the Pod and create it again."
 _log = logging.getLogger(__name__)
 
 
@@ -40,16 +41,23 @@ def obstacle(pod: Pod) -> str:
     assert pod.metadata
     marks = {**(pod.metadata.labels or {}), **(pod.metadata.annotations or {})}
     if marks.get(OPT_OUT, "").lower() == "false":
-        return f"it has {OPT_OUT}=false. Delete the Pod."
+        return f"it has {OPT_OUT}=false. Run `{_deletion(pod)}`."
     kind = next((each.kind for each in pod.metadata.ownerReferences or () if each.controller), "")
     # KubeVirt gives a hotplugged disk a Pod that belongs to the virtual machine's Pod.
     if kind == "VirtualMachineInstance" or (kind == "Pod" and "kubevirt.io" in marks):
         return "that would switch a virtual machine off. Stop that machine and start it again."
-    return f"no controller would start another. {_BY_HAND}" if kind in ("", "Node") else ""
+    if kind in ("", "Node"):
+        return f"no controller would start another. Run `{_deletion(pod)}`, and create it again."
+    return ""
 
 
-def rounds_with(pod: Pod, noted: str, now: float) -> dict[str, list[int]] | None:
-    """The Node's note once this Pod is replaced, or None if that would exceed the bound.
+def _deletion(pod: Pod) -> str:
+    assert pod.metadata
+    return f"kubectl -n {pod.metadata.namespace} delete pod {pod.metadata.name}"
+
+
+def next_round(pod: Pod, noted: str, now: float) -> tuple[int, str]:
+    """From when this Pod may be replaced, and the Node's note if it is replaced now.
 
     Pods that existed at their controller's latest round belong to it, however many they are.
     """
@@ -57,17 +65,29 @@ def rounds_with(pod: Pod, noted: str, now: float) -> dict[str, list[int]] | None
     assert pod.metadata.creationTimestamp
     try:
         rounds = {
-            uid: recent
+            uid: [int(at) for at in times]
             for uid, times in json.loads(noted).items()
-            if (recent := [int(at) for at in times if abs(now - at) < _WINDOW_SECONDS])
+            if abs(now - max(times)) < QUIET_SECONDS
         }
     except (ValueError, TypeError, AttributeError):  # there is no note, or a person has edited it
         rounds = {}
     [controller] = (each.uid for each in pod.metadata.ownerReferences or () if each.controller)
-    own = rounds.setdefault(controller, [])
+    own, due_at = rounds.get(controller, [])[-len(PAUSES_SECONDS) :], 0
     if pod.metadata.creationTimestamp.timestamp() >= max(own, default=0):
-        own.append(int(now))
-    return rounds if len(own) <= ROUNDS_MAX else None
+        due_at = max(own) + PAUSES_SECONDS[len(own) - 1] if own else 0
+        rounds[controller] = [*own, int(now)][-len(PAUSES_SECONDS) :]
+    return due_at, json.dumps(rounds)
+
+
+def _waiting(pod: Pod, due_at: int) -> str:
+    health = "curve health"
+    if chart := chart_of(own_release()):
+        health = f"kubectl -n {chart.namespace} exec service/{chart.name}-metaserver -- {health}"
+    return (
+        "Curve has recently replaced Pods of this workload, so it waits until "
+        f"{time.strftime('%H:%M:%S', time.gmtime(due_at))} UTC. `{health}` shows a lasting cause, "
+        f"such as a full pool. To replace the Pod sooner, run `{_deletion(pod)}`."
+    )
 
 
 class LostPods:
@@ -110,32 +130,35 @@ class LostPods:
             trouble = named.get(pod.metadata.uid or "")
             if not trouble or pod.metadata.deletionTimestamp or not self._has(pod, trouble):
                 continue
-            loss = f"Volume '{trouble.volume_name}' has lost its device, so its I/O fails."
-            if cause := obstacle(pod) or self._replace(node, pod):
-                text = f"{loss} Curve does not delete this Pod, because {cause}"
-                record_event(self._api, pod, "DeviceLost", text, is_warning=True)
+            name = trouble.volume_name
+            if trouble.kind == DeviceTrouble.KIND_LOST:
+                reason, fault = "DeviceLost", f"Volume '{name}' has lost its device."
             else:
-                text = f"{loss} {trouble.reason} Curve has deleted this Pod, to get a new one."
-                record_event(self._api, pod, "PodReplaced", text, is_warning=True)
+                reason, fault = "MountBroken", f"The mount of volume '{name}' no longer works."
+            if cause := obstacle(pod):
+                outcome = f"Curve does not delete this Pod, because {cause}"
+            elif not (outcome := self._replace(node, pod)):
+                reason, outcome = "PodReplaced", "Curve has deleted this Pod, to get a new one."
+            text = f"{fault} {trouble.reason} {outcome}"
+            record_event(self._api, pod, reason, text, is_warning=True)
 
     def _has(self, pod: Pod, trouble: DeviceTrouble) -> bool:
         assert pod.spec
         texts = (self._workloads.handle_of(pod, volume) for volume in pod.spec.volumes or ())
-        return trouble.volume_id in (each.volume_id for each in map(parse_handle, texts) if each)
+        handles = (parse_handle(text) or parse_share_handle(text) for text in texts)
+        return trouble.volume_id in (each.volume_id for each in handles if each)
 
     def _replace(self, node: str, pod: Pod) -> str:
         """Returns why it has not."""
         metadata = self._api.get(Node, node).metadata
         noted = ((metadata and metadata.annotations) or {}).get(ROUNDS, "")
-        if (rounds := rounds_with(pod, noted, time.time())) is None:
-            return (
-                f"it has replaced this workload on {node} {ROUNDS_MAX} times within an hour. "
-                "Find the cause in the log of that node's agent, and delete the Pod."
-            )
-        if (note := json.dumps(rounds)) != noted:
+        due_at, note = next_round(pod, noted, now := time.time())
+        if now < due_at:
+            return _waiting(pod, due_at)
+        if note != noted:
             self._api.patch(Node, node, {"metadata": {"annotations": {ROUNDS: note}}})
         try:
             self._workloads.delete(pod)
         except httpx2.HTTPError as error:  # a webhook, for example, which must not spare the others
-            return f"the deletion has failed: {str(error).rstrip('.')}. It tries again."
+            return f"Curve could not delete this Pod: {str(error).rstrip('.')}. It tries again."
         return ""

@@ -170,11 +170,13 @@ class DeviceTrouble(_message.Message):
         KIND_MISSING: _ClassVar[DeviceTrouble.Kind]
         KIND_WAITING: _ClassVar[DeviceTrouble.Kind]
         KIND_SILENT: _ClassVar[DeviceTrouble.Kind]
+        KIND_MOUNT_BROKEN: _ClassVar[DeviceTrouble.Kind]
     KIND_UNSPECIFIED: DeviceTrouble.Kind
     KIND_LOST: DeviceTrouble.Kind
     KIND_MISSING: DeviceTrouble.Kind
     KIND_WAITING: DeviceTrouble.Kind
     KIND_SILENT: DeviceTrouble.Kind
+    KIND_MOUNT_BROKEN: DeviceTrouble.Kind
     KIND_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]

@@ -63,8 +63,6 @@ def test_the_next_pod_has_a_file_system_that_had_shut_down_anew(node: CsiNode, k
     target = node.use(volume, capability)
     (target / "file").write_bytes(b"f" * MIB)
     node.shell(f"sync -f {target}; xfs_io -x -c shutdown {target}")
-    with pytest.raises(grpc.RpcError, match="is mounted at"):  # the pod before holds it
-        node.mount(volume, capability, "successor")
     node.unmount(volume)
     successor = node.mount(volume, capability, "successor")
     assert (successor / "file").read_bytes() == b"f" * MIB

@@ -1,5 +1,6 @@
-"""A node's agent and its keeper die together, while the node stays Ready."""
+"""Pods lose their devices or their file system, while the node stays Ready."""
 
+from harness.kubernetes.bed.cluster import NAMESPACE
 from harness.kubernetes.bed.commands import eventually_on_bed
 from harness.kubernetes.workload import claim, pod, pods_of, stateful_set
 
@@ -76,3 +77,34 @@ def test_only_the_pods_on_lost_devices_are_replaced(curve, example):
     run("stays-0", "date >/files/last; sync /files/last")
     assert [after[uid] for uid in after.keys() - last.keys()] == ["stays-0"]
     assert events() == expected
+
+
+def test_a_pod_whose_file_system_has_shut_down_is_replaced_each_time(curve, example):
+    node = curve.nodes[0]
+    eventually_on_bed(lambda: example.get("sa", "default"), "a service account", seconds=120)
+    workload = stateful_set(pod("ledger", IDLE, node, ["files"]), node)
+    curve.apply([claim("files", "320Mi"), workload], example.name)
+    [plugin] = (each for each in pods_of(curve, "agent") if each["spec"]["nodeName"] == node)
+
+    def running():
+        pods = example.get("pods")["items"]
+        return next((p["metadata"]["uid"] for p in pods if p["status"]["phase"] == "Running"), "")
+
+    def run(script):
+        return example.kubectl("exec", "ledger-0", "--", "sh", "-ec", script)
+
+    uids = [eventually_on_bed(running, "the Pod to run", seconds=600)]
+    for _ in range(2):  # the second replacement follows a pause
+        run("echo kept >>/files/file; sync /files/file")
+        script = f"xfs_io -x -c 'shutdown -f' /var/lib/kubelet/pods/{uids[-1]}/volumes/*csi/*/mount"
+        driver = "-n", NAMESPACE, plugin["metadata"]["name"], "-c", "driver"
+        curve.kubectl("exec", *driver, "--", "sh", "-ec", script)
+        uids.append(
+            eventually_on_bed(
+                running, "a new Pod", holds=lambda u: u and u not in uids, seconds=600
+            )
+        )
+    assert run("echo kept >>/files/file; sync /files/file; cat /files/file").split() == ["kept"] * 3
+    events = example.get("events", "--field-selector=reason=PodReplaced")["items"]
+    assert {each["involvedObject"]["uid"] for each in events} == set(uids[:2])
+    assert all("has shut down" in each["message"] for each in events)

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable
+from enum import Enum, auto
 
 from csi_driver.failures import unavailable
 from csi_driver.mounter.client import Mounter, MountError
@@ -26,6 +27,19 @@ _TAKEOVER_SECONDS = 35.0
 _FLUSH_SECONDS = 45.0
 _UNMOUNT_SECONDS = 5.0
 _ANSWER_SECONDS = 5.0
+_LOOK_SECONDS = 3.0
+
+
+class Answer(Enum):
+    """Of a share's server, about a mount."""
+
+    WORKS = auto()
+    STALE = auto()
+    FAILS = auto()  # with another error
+    NONE = auto()
+
+
+_ANSWERS = {"dead": Answer.STALE, "failed": Answer.FAILS, "timeout": Answer.NONE}
 
 
 def source_of(share: pb.Share, handle: ShareHandle) -> str:
@@ -39,6 +53,11 @@ def owner_of(mount: Mount) -> ShareHandle | None:
     if mount.file_system != FILE_SYSTEM:
         return None
     return parse_share_handle(mount.source.partition(":")[0])
+
+
+def share_name_of(mount: Mount) -> str:
+    """Empty for a mount that is not a share's."""
+    return mount.source.partition(":/")[2].partition("/")[0] if owner_of(mount) else ""
 
 
 def mounts_of(mounts: Iterable[Mount], handle: ShareHandle) -> list[Mount]:
@@ -89,14 +108,19 @@ async def _flush(mounter: Mounter, mount: Mount) -> bool:
     return True
 
 
-async def _answers(mounter: Mounter, path: str, seconds: float) -> bool:
+async def answer_of(mounter: Mounter, path: str, seconds: float = _LOOK_SECONDS) -> Answer:
     try:
         await mounter.ask_nfs_server(path, seconds)
     except MountError as error:
-        if error.kind not in ("timeout", "failed"):
+        if error.kind not in _ANSWERS:
             raise
-        return error.kind == "failed"  # an error is an answer too
-    return True
+        return _ANSWERS[error.kind]
+    return Answer.WORKS
+
+
+async def _answers(mounter: Mounter, path: str, seconds: float) -> bool:
+    """An error is an answer too."""
+    return await answer_of(mounter, path, seconds) is not Answer.NONE
 
 
 async def _unmount(mounter: Mounter, mount: Mount, *, lazily: bool) -> None:

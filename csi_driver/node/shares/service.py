@@ -2,8 +2,8 @@
 
 Invariants: the path to mount and the access come from the metaservers' record, never from a
 request's context; only a volume that is published to this node is mounted; no call looks at a
-mounted share's files, because that would wait while the server is away (mounts.py has the one
-exception). Thread: the asyncio loop; the caller keeps calls for one volume apart (in_flight.py).
+mounted share's files, because that would wait while the server is away (mounts.py has the
+exceptions). Thread: the asyncio loop; the caller keeps calls for one volume apart (in_flight.py).
 """
 
 from __future__ import annotations
@@ -16,11 +16,17 @@ from csi_driver.failures import (
     already_exists,
     failed_precondition,
     no_staging_directory,
-    not_found,
     unavailable,
 )
 from csi_driver.mounter.client import Mounter
-from csi_driver.node.shares.mounts import mounts_of, owner_of, source_of, unmount_share
+from csi_driver.node.shares.mounts import (
+    Answer,
+    answer_of,
+    mounts_of,
+    owner_of,
+    source_of,
+    unmount_share,
+)
 from csi_driver.node.shares.stats import stats_of
 from csi_driver.node.shares.takeover_watch import TakeoverWatch
 from csi_driver.node.targets import check_only_target, confirm_target
@@ -68,7 +74,7 @@ class ShareNode:
                 "ControllerPublishVolume does that first."
             )
         reads_only = publication.read_only or access.mounts_read_only
-        staged = await self._mount_at(handle, path)
+        staged = await self._staged_at(handle, path)
         if staged is None:
             await self._check_directory(path)
         elif staged.read_only != reads_only:
@@ -91,6 +97,16 @@ class ShareNode:
         if found and owner_of(found[-1]) != handle:
             raise failed_precondition(f"{path} has {found[-1].source} mounted, not this volume.")
         return found[-1] if found else None
+
+    async def _staged_at(self, handle: ShareHandle, path: str) -> Mount | None:
+        """As `_mount_at`, but removes a stale mount. Pods that still have it are in nobody's way,
+        because each new mount has a superblock of its own.
+        """
+        staged = await self._mount_at(handle, path)
+        if staged is None or await answer_of(self._mounter, path) is not Answer.STALE:
+            return staged
+        await unmount_share(self._mounter, handle, path)
+        return None
 
     async def _check_directory(self, path: str) -> None:
         kind, _, _ = await self._mounter.look(path, follow=False)
@@ -122,7 +138,7 @@ class ShareNode:
         self, handle: ShareHandle, access: Access, staging: str, target: str, readonly: bool
     ) -> None:
         """Needs no metaserver while the volume is staged and routed."""
-        staged = await self._mount_at(handle, staging)
+        staged = await self._staged_at(handle, staging)
         routed = {share.volume_id for share in (await self._agent.list()).shares}
         if staged is None or handle.volume_id not in routed:
             # The kubelet stages once for all Pods of the node, whatever was lost since then.
@@ -147,10 +163,8 @@ class ShareNode:
 
     # --- Questions ------------------------------------------------------------------------------
 
-    async def stats(self, handle: ShareHandle, path: str) -> csi.NodeGetVolumeStatsResponse:
-        found = await self._mounter.mounts(path)
-        if not found or owner_of(found[-1]) != handle:
-            raise not_found(f"Volume {handle} is not at {path}.")
+    async def stats(self, handle: ShareHandle) -> csi.NodeGetVolumeStatsResponse:
+        """With the share's warnings as the condition. Whether the mount works is not asked here."""
         share = await find_share(self._client, handle, _STATS_SECONDS)
         return stats_of(share, handle, self._node_id)
 

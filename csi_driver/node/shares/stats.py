@@ -6,9 +6,9 @@ Pure functions, any thread.
 
 from __future__ import annotations
 
+from csi_driver.node.shares.staleness import withdrawal
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.request.handle import ShareHandle
-from csi_driver.share_records import publication_of
 from curve_py.proto import share_pb2 as pb
 
 
@@ -16,18 +16,16 @@ def stats_of(
     share: pb.Share | None, handle: ShareHandle, node_id: str
 ) -> csi.NodeGetVolumeStatsResponse:
     """`share` is the metaservers' record for `handle`; None if the volume is gone."""
-    fault = "The volume was deleted." if share is None else _fault_of(share, handle, node_id)
+    warning = withdrawal(share, handle, node_id) or _warning_of(share or pb.Share(), handle)
     return csi.NodeGetVolumeStatsResponse(
         usage=_usage_of(share or pb.Share(), handle),
-        volume_condition=csi.VolumeCondition(abnormal=bool(fault), message=fault or "in order"),
+        volume_condition=csi.VolumeCondition(abnormal=bool(warning), message=warning or "in order"),
     )
 
 
-def _fault_of(share: pb.Share, handle: ShareHandle, node_id: str) -> str:
+def _warning_of(share: pb.Share, handle: ShareHandle) -> str:
     if share.problem:
         return f"Share '{share.name}' is not being served. {share.problem}"
-    if publication_of(share, handle, node_id) is None:
-        return "The volume is no longer published to this node."
     if not handle.directory_id:
         return share.report.warning
     directory = share.directories[0]

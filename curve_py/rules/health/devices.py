@@ -1,4 +1,4 @@
-"""The findings about block devices that fail, wait or have not come back."""
+"""The findings about block devices and Pods' mounts that fail, wait or have not come back."""
 
 from __future__ import annotations
 
@@ -10,11 +10,18 @@ from curve_py.proto.meta_pb2 import ClusterStatus
 from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import after_plan, do, if_decided, investigate, placed, run
 
+_REPLACE_PODS = (
+    "delete the Pods that use it, unless the operator does (see `kubectl get events -A "
+    "--field-selector source=curve-operator`)"
+)
+
 
 def device_findings(status: ClusterStatus) -> Iterator[Draft]:
     for each in status.device_troubles:
         if each.kind == DeviceTrouble.KIND_LOST:
             yield _lost(each)
+        elif each.kind == DeviceTrouble.KIND_MOUNT_BROKEN:
+            yield _broken(each)
         elif each.kind == DeviceTrouble.KIND_MISSING:
             yield _missing(each)
         elif each.kind in (DeviceTrouble.KIND_WAITING, DeviceTrouble.KIND_SILENT):
@@ -35,15 +42,26 @@ def _lost(trouble: DeviceTrouble) -> Draft:
         f"{trouble.path} of volume '{name}' on {node} is lost, so all its I/O fails. "
         f"{trouble.reason}",
         do(
-            placed(
-                investigate("stop its users and unmount it"),
-                "delete the Pods that use it, unless the operator does (see their Events)",
-            ),
+            placed(investigate("stop its users and unmount it"), _REPLACE_PODS),
             placed(run("volume detach", name, host=node), ""),
             placed(
                 investigate("attach it again with its earlier flags, if that node still needs it"),
                 "",
             ),
+        ),
+    )
+
+
+def _broken(trouble: DeviceTrouble) -> Draft:
+    """Only a node plugin reports it."""
+    return finding(
+        "mount_broken",
+        _subject(trouble),
+        f"Pods on {trouble.node_id} cannot use their mount of volume '{trouble.volume_name}'. "
+        f"{trouble.reason}",
+        do(
+            investigate("resolve the other findings, such as a full pool"),
+            placed(investigate("stop its users and mount it again"), _REPLACE_PODS),
         ),
     )
 

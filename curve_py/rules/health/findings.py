@@ -81,6 +81,7 @@ CODES: dict[str, tuple[Severity, str]] = {
     "share_not_served": (_ERROR, "No server serves a share, so its clients wait."),
     "export_not_served": (_ERROR, "No gateway serves an NVMe/TCP export, so its hosts wait."),
     "device_lost": (_ERROR, "A block device has lost its volume, so all its I/O fails."),
+    "mount_broken": (_ERROR, "A Pod's mount has shut down, turned read-only or gone stale."),
     "load_failed": (_ERROR, "A volume's source has changed or is corrupt, so some reads fail."),
     "load_waiting": (_ERROR, "A volume cannot be loaded at present, so some reads wait."),
     "metadata_reverted": (_ERROR, "The metaservers are in an earlier state, and refuse changes."),

@@ -171,7 +171,7 @@ pools: []
 operator:
   # Fence a node that has stopped reporting, and let its Pods start elsewhere.
   nodeFailover: true
-  # Delete a Pod whose device is lost, so that its controller replaces it. `auto` follows `nodeFailover`.
+  # Delete a Pod whose mount is dead, so that its controller replaces it. `auto` follows `nodeFailover`.
   replacePods: auto
   # Replace the servers of nodes that are deleted or about to be.
   replaceNodes: true

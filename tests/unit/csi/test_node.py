@@ -59,7 +59,7 @@ async def test_a_node_answers_before_it_is_registered_and_registers_again(
     client: Any = Client()
     devices: Any = Devices()
     nothing: Any = None
-    node = Node(settings, client, devices, nothing, nothing, nothing)
+    node = Node(settings, client, devices, nothing, nothing, nothing, nothing)
     info = await node.NodeGetInfo(csi.NodeGetInfoRequest(), None)
     assert (info.node_id, info.max_volumes_per_node) == ("n1", 3)
     task = asyncio.create_task(node.keep_registered())
@@ -74,7 +74,7 @@ async def test_a_device_that_has_not_grown_yet_is_asked_again() -> None:
     device = agent_pb2.Device(size_bytes=1 << 20)
     devices: Any = AsyncMock(**{"find.return_value": device, "refresh.return_value": device})
     nothing: Any = None
-    node = Node(nothing, nothing, devices, nothing, InFlight(), nothing)
+    node = Node(nothing, nothing, devices, nothing, InFlight(), nothing, nothing)
     request = csi.NodeExpandVolumeRequest(
         volume_id=str(Handle(1, "6a1c0f7e-1111-5000-8000-00000000c511")),
         volume_path="/x",

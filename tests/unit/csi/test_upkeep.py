@@ -177,7 +177,7 @@ async def test_a_call_waits_for_background_work(world, upkeep, work) -> None:
     elif work == "detach":
         world.lost, world.published, world.mounts_ = {number}, False, []
     mounter = AsyncMock(**{"mounts.return_value": []})
-    node = Node(None, world, upkeep._devices, mounter, upkeep._in_flight, None)
+    node = Node(None, world, upkeep._devices, mounter, upkeep._in_flight, None, None)
     request = csi.NodeUnpublishVolumeRequest(
         volume_id=f"curve-{number}-{UUIDS[number]}", target_path="/target"
     )

@@ -64,7 +64,8 @@ def test_hosts_beside_the_chart_keep_their_words_and_the_reverse():
     assert "`curve volume detach v` on n" in remedy("device_lost", devices=[lost])
     in_pod = [lost | {"on_kubernetes": True}]
     assert remedy("device_lost", devices=in_pod, release="") == (
-        "Delete the Pods that use it, unless the operator does (see their Events)."
+        "Delete the Pods that use it, unless the operator does (see `kubectl get events -A "
+        "--field-selector source=curve-operator`)."
     )
 
 
