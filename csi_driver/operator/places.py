@@ -114,15 +114,18 @@ class Place:
 
     @property
     def has_started(self) -> bool:
-        """The server runs, has opened its data, and is not being deleted."""
+        """The server runs, and is not being deleted. A chunkserver has also opened its data."""
         pod = self.pod
         if not (pod and pod.metadata and pod.status) or pod.metadata.deletionTimestamp:
             return False
-        return any(each.started for each in pod.status.containerStatuses or ())
+        return any(
+            each.started or (self.is_metaserver and each.state and each.state.running)
+            for each in pod.status.containerStatuses or ()
+        )
 
     @property
     def has_data(self) -> bool:
-        """A metaserver has no startup probe, and so counts as started while it still waits."""
+        """A metaserver counts as started while it still waits for its cluster to form."""
         return self.is_ready if self.is_metaserver else self.has_started
 
     @property

@@ -22,6 +22,7 @@ CURVE_AS_DEFAULT = [{"name": "c", "default": True, "fsType": "xfs", "reclaimPoli
 ZONES = [{"name": name, "nodeSelector": {"zone": name}} for name in "abc"]
 GATEWAYS = {"gateways": {"enabled": True, "allowedNetworks": ["10.0.0.0/24"]}}
 BACKUPS = {"url": "s3://b/p?endpoint=http://s3:9000&region=r"}
+PRESSURES = {f"node.kubernetes.io/{kind}-pressure" for kind in ("disk", "memory", "pid")}
 MONITORED = {"podMonitor": {"enabled": True}, "prometheusRule": {"enabled": True}}
 
 
@@ -266,6 +267,48 @@ def test_every_pod_takes_pull_secrets_tolerations_and_a_node_selector():
         assert all(container["resources"]["requests"] for container in pod["containers"]), name
 
 
+def tolerated_taints(pod):
+    return {each.get("key") for each in pod.get("tolerations", ())}
+
+
+def test_critical_pods_tolerate_pressure_and_nothing_that_would_hide_them_from_a_drain():
+    own = {"tolerations": [{"key": "storage"}]}
+    values = {
+        "metaserver": own,
+        "chunkserver": own,
+        "csi": {"controllerTolerations": [{"key": "storage"}]},
+    }
+    found = pods(render(values | GATEWAYS))
+    # Kubernetes gives these tolerations to the Pods of a DaemonSet.
+    for name in found.keys() - {"curve-agent", "curve-csi-node", "curve-preflight"}:
+        taints = tolerated_taints(found[name]) - {"node.kubernetes.io/unreachable"}
+        assert taints == PRESSURES | {"storage"}, name
+        assert found[name]["priorityClassName"] == "system-cluster-critical", name
+
+
+def test_a_pod_that_the_kubelet_would_reject_does_not_tolerate_pressure():
+    plain = {"priorityClassName": "high"}
+    values = dict.fromkeys(("metaserver", "chunkserver", "operator", "shares", "workers"), plain)
+    values["gateways"] = plain | GATEWAYS["gateways"]
+    for name, pod in pods(render(values | {"csi": {"controllerPriorityClassName": ""}})).items():
+        assert not tolerated_taints(pod) & PRESSURES, name
+
+
+def test_no_liveness_probe_kills_a_container_that_still_starts():
+    containers = [each for pod in pods(render(GATEWAYS)).values() for each in pod["containers"]]
+    probed = [each for each in containers if "livenessProbe" in each]
+    assert {each["name"] for each in probed} == {"metaserver", "driver", "gateway", "worker"}
+    for each in probed:
+        probe = each["startupProbe"]
+        assert probe["periodSeconds"] * probe["failureThreshold"] >= 600, each["name"]
+
+
+def test_the_provisioner_may_protect_a_snapshot_also_without_the_snapshotter():
+    role = render({"snapshots": {"enabled": False}})["ClusterRole", "storage-curve-csi-controller"]
+    rules = [rule for rule in role["rules"] if "volumesnapshots" in rule["resources"]]
+    assert {verb for rule in rules for verb in rule["verbs"]} == {"get", "list", "watch", "update"}
+
+
 def test_unprivileged_pods_run_in_their_own_group():
     for name, pod in pods(render(GATEWAYS)).items():
         if name not in ("curve-agent", "curve-csi-node", "curve-share-server"):
@@ -346,12 +389,12 @@ def test_share_servers_run_on_the_nodes_of_the_node_plugin():
 
 
 def test_share_servers_tolerate_the_taints_of_storage_nodes_that_have_an_agent():
-    assert "tolerations" not in pods(render())["curve-share-server"]
+    usual = pods(render())["curve-share-server"]["tolerations"]
     tainted = {"tolerations": [{"key": "storage"}]}
     pod = pods(render({"metaserver": tainted}))["curve-share-server"]
-    assert pod["tolerations"] == tainted["tolerations"]
+    assert pod["tolerations"] == usual + tainted["tolerations"]
     without_agents = render({"metaserver": tainted, "csi": {"tolerations": []}})
-    assert "tolerations" not in pods(without_agents)["curve-share-server"]
+    assert pods(without_agents)["curve-share-server"]["tolerations"] == usual
 
 
 def test_gateways_are_optional_and_replaced_one_at_a_time():

@@ -177,12 +177,12 @@ operator:
   replaceNodes: true
   # How long a deleted Node may take to register again, or a rebooted cloud machine to mount its disk, from 0 to 86400.
   replaceAfterSeconds: 300
-  # Priority class of the operator.
+  # Priority class of the operator, and of the Job that creates the pool.
   priorityClassName: system-cluster-critical
-  # Resources of the operator, and of the Job that creates the pool.
+  # Resources of these two.
   resources:
     requests: { cpu: 20m, memory: 128Mi }
-  # Nodes that may run these two.
+  # Nodes that may run them.
   nodeSelector: {}
   # Their tolerations. Empty: those of the metaservers.
   tolerations: []

@@ -199,12 +199,19 @@ runAsGroup: 7100
 fsGroup: 7100
 {{- end -}}
 
-{{/* nodeSelector and tolerations of a Pod, from a dict that may have either. */}}
+{{/* nodeSelector and tolerations of a Pod, from a dict that may have either. With a critical `priorityClassName`, the Pod
+     also starts on a node under pressure. The kubelet would reject any other Pod there, as often as it is created. */}}
 {{- define "curve.scheduling" -}}
+{{- $tolerations := list -}}
+{{- if has .priorityClassName (list "system-cluster-critical" "system-node-critical") -}}
+{{- range list "disk" "memory" "pid" -}}
+{{- $tolerations = append $tolerations (dict "key" (printf "node.kubernetes.io/%s-pressure" .) "operator" "Exists" "effect" "NoSchedule") -}}
+{{- end -}}
+{{- end -}}
 {{- with .nodeSelector }}
 nodeSelector: {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- with .tolerations }}
+{{- with concat $tolerations (default list .tolerations) }}
 tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
@@ -213,13 +220,40 @@ tolerations: {{- toYaml . | nindent 2 }}
      not after Kubernetes' five minutes. */}}
 {{- define "curve.promptScheduling" -}}
 {{- $leaves := dict "key" "node.kubernetes.io/unreachable" "operator" "Exists" "effect" "NoExecute" "tolerationSeconds" 0 -}}
-{{- include "curve.scheduling" (dict "nodeSelector" .nodeSelector "tolerations" (prepend (default list .tolerations) $leaves)) -}}
+{{- include "curve.scheduling" (dict "priorityClassName" .priorityClassName "nodeSelector" .nodeSelector "tolerations" (prepend (default list .tolerations) $leaves)) -}}
 {{- end -}}
 
 {{/* Of the operator and the Jobs. By default they may run wherever the metaservers may. */}}
 {{- define "curve.operatorScheduling" -}}
-affinity: {{- include "curve.nodeAffinity" (dict "root" .) | nindent 2 }}
-{{- include "curve.promptScheduling" (dict "nodeSelector" .Values.operator.nodeSelector "tolerations" (default .Values.metaserver.tolerations .Values.operator.tolerations)) -}}
+{{- $values := .root.Values -}}
+{{- with .priorityClassName -}}
+priorityClassName: {{ quote . }}
+{{ end -}}
+affinity: {{- include "curve.nodeAffinity" (dict "root" .root) | nindent 2 }}
+{{- include "curve.promptScheduling" (dict "priorityClassName" .priorityClassName "nodeSelector" $values.operator.nodeSelector "tolerations" (default $values.metaserver.tolerations $values.operator.tolerations)) -}}
+{{- end -}}
+
+{{/* The probes of the CSI driver, which the sidecar `liveness` answers on this port. */}}
+{{- define "curve.driverProbes" -}}
+startupProbe:
+  httpGet: { path: /healthz, port: {{ . }} }
+  periodSeconds: 5
+  timeoutSeconds: 10
+  failureThreshold: 120
+livenessProbe:
+  httpGet: { path: /healthz, port: {{ . }} }
+  periodSeconds: 30
+  timeoutSeconds: 10
+{{- end -}}
+
+{{/* The probes of a service that opens the port `http`. On a busy node, loading its libraries can take minutes. */}}
+{{- define "curve.portProbes" -}}
+startupProbe:
+  tcpSocket: { port: http }
+  periodSeconds: 5
+  failureThreshold: 120
+livenessProbe:
+  tcpSocket: { port: http }
 {{- end -}}
 
 {{- define "curve.operatorResources" -}}

@@ -121,7 +121,7 @@ spec:
                     app.kubernetes.io/instance: {{ $.Release.Name }}
                     app.kubernetes.io/component: chunkserver
       {{- $nodeSelector := merge (dict) (default dict .nodeSelector) $.Values.chunkserver.nodeSelector }}
-      {{- include "curve.scheduling" (dict "nodeSelector" $nodeSelector "tolerations" $.Values.chunkserver.tolerations) | nindent 6 }}
+      {{- include "curve.scheduling" (dict "priorityClassName" $.Values.chunkserver.priorityClassName "nodeSelector" $nodeSelector "tolerations" $.Values.chunkserver.tolerations) | nindent 6 }}
       {{- include "curve.imagePullSecrets" $ | nindent 6 }}
       {{- /* Many local classes apply no fsGroup, and besideClients may have changed the user. */}}
       {{- include "curve.ownDirectory" (dict "root" $ "user" (empty $besideClients | ternary 7100 0) "volume" $filesVolume "mayFail" (not $onHost)) | nindent 6 }}

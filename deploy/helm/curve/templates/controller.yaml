@@ -43,7 +43,7 @@ spec:
                   matchLabels:
                     app.kubernetes.io/instance: {{ .Release.Name }}
                     app.kubernetes.io/component: csi-controller
-      {{- include "curve.promptScheduling" (dict "nodeSelector" .Values.csi.controllerNodeSelector "tolerations" .Values.csi.controllerTolerations) | nindent 6 }}
+      {{- include "curve.promptScheduling" (dict "priorityClassName" .Values.csi.controllerPriorityClassName "nodeSelector" .Values.csi.controllerNodeSelector "tolerations" .Values.csi.controllerTolerations) | nindent 6 }}
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       initContainers:
         {{- include "curve.firstLogin" (dict "root" $ "ofNode" false) | nindent 8 }}
@@ -76,11 +76,7 @@ spec:
             # The driver asks the chunkservers for changed blocks, and its client needs io_uring.
             seccompProfile: {{- include "curve.seccomp" . | nindent 14 }}
             {{- end }}
-          livenessProbe:
-            httpGet: { path: /healthz, port: health }
-            initialDelaySeconds: 20
-            periodSeconds: 30
-            timeoutSeconds: 10
+          {{- include "curve.driverProbes" "health" | nindent 10 }}
           ports:
             - { name: health, containerPort: 9808 }
           resources: {{- toYaml .Values.csi.controllerResources | nindent 12 }}
@@ -180,7 +176,7 @@ spec:
         {{- end }}
         - name: liveness
           image: {{ .Values.csi.sidecars.livenessProbe }}
-          args: [--csi-address=/csi/csi.sock, --health-port=9808]
+          args: [--csi-address=/csi/csi.sock, --health-port=9808, --probe-timeout=9s]
           securityContext: *restricted
           resources: {{- toYaml .Values.csi.sidecarResources | nindent 12 }}
           volumeMounts:

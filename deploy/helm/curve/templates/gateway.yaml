@@ -77,7 +77,7 @@ spec:
           preferredDuringSchedulingIgnoredDuringExecution:
             - { weight: 100, podAffinityTerm: {{ toJson $term }} }
             - { weight: 100, podAffinityTerm: {{ merge (dict "topologyKey" "topology.kubernetes.io/zone") $term | toJson }} }
-      {{- include "curve.scheduling" (dict "nodeSelector" $gateways.nodeSelector "tolerations" (default .Values.metaserver.tolerations $gateways.tolerations)) | nindent 6 }}
+      {{- include "curve.scheduling" (dict "priorityClassName" $gateways.priorityClassName "nodeSelector" $gateways.nodeSelector "tolerations" (default .Values.metaserver.tolerations $gateways.tolerations)) | nindent 6 }}
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       initContainers:
         {{- include "curve.firstLogin" (dict "root" $ "ofNode" false) | nindent 8 }}
@@ -120,9 +120,7 @@ spec:
           ports:
             - { name: nvme, containerPort: 4420 }
             - { name: http, containerPort: 7701 }
-          livenessProbe:
-            tcpSocket: { port: http }
-            initialDelaySeconds: 30
+          {{- include "curve.portProbes" . | nindent 10 }}
           readinessProbe:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 5

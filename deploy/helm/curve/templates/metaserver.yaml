@@ -131,9 +131,13 @@ spec:
             - { name: grpc, containerPort: 7101 }
             - { name: peer, containerPort: 7201 }
             - { name: http, containerPort: 7301 }
+          # An empty metaserver may wait for the others without limit. It opens `http` meanwhile, and closes it again.
+          startupProbe:
+            tcpSocket: { port: grpc }
+            periodSeconds: 2
+            failureThreshold: 1000000
           livenessProbe:
-            tcpSocket: { port: http }   # It is open while an empty metaserver waits, too.
-            initialDelaySeconds: 30
+            tcpSocket: { port: http }
           readinessProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 5

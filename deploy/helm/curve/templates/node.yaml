@@ -177,11 +177,7 @@ spec:
           securityContext:
             privileged: true   # mounts that the kubelet sees
             runAsUser: 0
-          livenessProbe:
-            httpGet: { path: /healthz, port: {{ int $.Values.csi.healthPort }} }
-            initialDelaySeconds: 20
-            periodSeconds: 30
-            timeoutSeconds: 10
+          {{- include "curve.driverProbes" (int $.Values.csi.healthPort) | nindent 10 }}
           resources: {{- toYaml $.Values.csi.driverResources | nindent 12 }}
           volumeMounts:
             - { name: dev, mountPath: /dev }
@@ -206,7 +202,7 @@ spec:
             - { name: registration, mountPath: /registration }
         - name: liveness
           image: {{ $.Values.csi.sidecars.livenessProbe }}
-          args: [--csi-address=/csi/csi.sock, --health-port={{ int $.Values.csi.healthPort }}]
+          args: [--csi-address=/csi/csi.sock, --health-port={{ int $.Values.csi.healthPort }}, --probe-timeout=9s]
           securityContext: *beside
           resources: {{- toYaml $.Values.csi.sidecarResources | nindent 12 }}
           volumeMounts:

@@ -40,12 +40,11 @@ spec:
         app.kubernetes.io/component: operator
     spec:
       serviceAccountName: {{ $name }}-operator
-      {{ with .Values.operator.priorityClassName }}priorityClassName: {{ quote . }}{{ end }}
       securityContext:
         {{- include "curve.user" . | nindent 8 }}
         fsGroupChangePolicy: OnRootMismatch   # A repository on a volume has many files.
         seccompProfile: { type: RuntimeDefault }
-      {{- include "curve.operatorScheduling" . | nindent 6 }}
+      {{- include "curve.operatorScheduling" (dict "root" . "priorityClassName" .Values.operator.priorityClassName) | nindent 6 }}
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       containers:
         - name: operator

@@ -33,7 +33,7 @@ spec:
       securityContext:
         {{- include "curve.user" . | nindent 8 }}
         seccompProfile: { type: RuntimeDefault }
-      {{- include "curve.operatorScheduling" . | nindent 6 }}
+      {{- include "curve.operatorScheduling" (dict "root" .) | nindent 6 }}
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       containers:
         - name: preflight

@@ -27,6 +27,8 @@ rules:
   - { apiGroups: [storage.k8s.io], resources: [volumeattachments], verbs: [get, list, watch, patch] }
   - { apiGroups: [storage.k8s.io], resources: [volumeattachments/status], verbs: [patch] }
   - { apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshots, volumesnapshotcontents, volumesnapshotclasses], verbs: [get, list, watch] }
+  # The provisioner puts a finalizer on a snapshot while it creates a volume from it.
+  - { apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshots], verbs: [update] }
   {{- if $snapshots.enabled }}
   - { apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshotcontents, volumesnapshotcontents/status], verbs: [update, patch] }
   {{- if $snapshots.groups }}

@@ -62,7 +62,7 @@ spec:
           labelSelector:
             matchLabels: {{- toYaml $selector | nindent 14 }}
           matchLabelKeys: [pod-template-hash]   # The Pods that an update replaces do not count.
-      {{- include "curve.scheduling" (dict "nodeSelector" $shares.nodeSelector "tolerations" (default $tolerations $shares.tolerations)) | nindent 6 }}
+      {{- include "curve.scheduling" (dict "priorityClassName" $shares.priorityClassName "nodeSelector" $shares.nodeSelector "tolerations" (default $tolerations $shares.tolerations)) | nindent 6 }}
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       initContainers:
         {{- include "curve.firstLogin" (dict "root" $ "ofNode" false "asRoot" true) | nindent 8 }}

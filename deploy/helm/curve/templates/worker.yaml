@@ -49,7 +49,7 @@ spec:
               podAffinityTerm:
                 topologyKey: kubernetes.io/hostname
                 labelSelector: { matchLabels: {{ toJson $selector }} }
-      {{- include "curve.promptScheduling" (dict "nodeSelector" $workers.nodeSelector "tolerations" (default .Values.metaserver.tolerations $workers.tolerations)) | nindent 6 }}
+      {{- include "curve.promptScheduling" (dict "priorityClassName" $workers.priorityClassName "nodeSelector" $workers.nodeSelector "tolerations" (default .Values.metaserver.tolerations $workers.tolerations)) | nindent 6 }}
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       initContainers:
         {{- include "curve.firstLogin" (dict "root" $ "ofNode" false) | nindent 8 }}
@@ -83,13 +83,7 @@ spec:
             capabilities: { drop: [ALL] }
           ports:
             - { name: http, containerPort: 7306 }
-          startupProbe:   # On a busy node, loading its libraries can take a minute.
-            tcpSocket: { port: http }
-            periodSeconds: 5
-            failureThreshold: 60
-          livenessProbe:
-            tcpSocket: { port: http }
-            initialDelaySeconds: 30
+          {{- include "curve.portProbes" . | nindent 10 }}
           readinessProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 5
