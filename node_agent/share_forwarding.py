@@ -68,8 +68,14 @@ def install(table: str, address: str, routes: Sequence[ShareRoute]) -> None:
     for program in _PROGRAMS:
         _path_of(program)  # a missing one is reported at the first mount, not at a takeover
     done = _run("nft", "-f", "-", text=ruleset(table, address, routes))
+    reason = done.stderr.strip().partition("\n")[0]
+    if done.returncode < 0:
+        raise UnsupportedError(
+            f"The rules for shares are not installed: {reason}",
+            "nft can crash on the rules that a newer version has written. Give the node agent an "
+            "nft that is as new as that of the node's firewall.",
+        )
     if done.returncode:
-        reason = done.stderr.strip().partition("\n")[0]
         raise UnsupportedError(
             f"nft refused the rules for shares: {reason}",
             "The node agent needs CAP_NET_ADMIN, and a kernel with nftables and NAT.",

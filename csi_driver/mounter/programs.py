@@ -12,6 +12,8 @@ import signal
 import subprocess
 from collections.abc import Mapping
 
+from curve_py.linux.programs import signal_remark
+
 _OUTPUT_MAX = 400
 
 QUICK_SECONDS = 30.0
@@ -63,6 +65,7 @@ def run(
         raise CommandError("timeout", f"{arguments[0]} took more than {seconds:g} s.") from None
     if process.returncode not in accepted:
         said = (complaint or output).partition("\nUsage: ")[0]
+        said += signal_remark(arguments[0], process.returncode)
         message = f"{arguments[0]} failed ({process.returncode}): {summary(said)}"
         raise CommandError("failed", message, said)
     return process.returncode, output

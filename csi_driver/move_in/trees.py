@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from curve_py.errors import ConflictError, CorruptError, CurveIoError, NoSpaceError
+from curve_py.linux.programs import signal_remark
 from curve_py.sizes import format_size
 
 RECEIPTS = ".curve-move-in"
@@ -187,5 +188,6 @@ def _run(*command: str, may_race: bool = False) -> str:
     is_partial = done.returncode in (23, 24) or "Invalid packet at end of run" in done.stderr
     if done.returncode and not (may_race and is_partial and codes <= _RACES):
         errors = re.sub(r"file has vanished: .*\n", "", done.stderr)
+        errors += signal_remark(command[0], done.returncode)
         raise CurveIoError(f"{command[0]} failed: {errors[-1200:].strip()}")
     return done.stdout.strip()

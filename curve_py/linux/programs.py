@@ -9,6 +9,7 @@ import contextlib
 import os
 import shlex
 import shutil
+import signal
 import subprocess
 import threading
 from collections.abc import Sequence
@@ -38,11 +39,20 @@ def find_programs(*names: str) -> list[str]:
     return list(found.values())
 
 
+def signal_remark(program: str | Path, returncode: int) -> str:
+    """A line that names the signal which has ended the program, or "" if it exited by itself."""
+    if returncode >= 0:
+        return ""
+    name = signal.strsignal(-returncode)
+    return f"{Path(program).name} was ended by signal {-returncode} ({name}).\n"
+
+
 def run_with_limit(
     command: Sequence[str | Path], stdin: AnyStr, seconds: float, **options: Any
 ) -> subprocess.CompletedProcess[AnyStr]:
     """Like subprocess.run with captured output, but does not wait for a program that it has killed,
-    which may be in uninterruptible sleep. Raises OSError, subprocess.TimeoutExpired.
+    which may be in uninterruptible sleep. `stderr` begins with the `signal_remark`.
+    Raises OSError, subprocess.TimeoutExpired.
     """
     pipe, errors = subprocess.PIPE, "replace" if isinstance(stdin, str) else None
     child: subprocess.Popen[Any] = subprocess.Popen(
@@ -57,6 +67,8 @@ def run_with_limit(
                 stream.close()
         threading.Thread(target=child.wait, daemon=True).start()
         raise
+    if remark := signal_remark(command[0], child.returncode):
+        complaint = (remark if isinstance(stdin, str) else remark.encode()) + complaint
     return subprocess.CompletedProcess(command, child.returncode, output, complaint)
 
 

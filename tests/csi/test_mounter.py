@@ -14,7 +14,7 @@ import grpc
 import pytest
 
 from csi_driver.failures import CsiError
-from csi_driver.mounter import commands
+from csi_driver.mounter import commands, programs
 from csi_driver.mounter.client import Mounter, MountError
 from curve_py.linux.mount_table import mounts_at
 
@@ -291,3 +291,8 @@ async def test_paths_are_as_the_mount_table_has_them(mounter: Mounter, tmp_path:
     (tmp_path / "link").symlink_to(tmp_path / "real")
     found = await mounter.canonical(f"{tmp_path}/link/../link//x")
     assert found == f"{tmp_path}/real/x"
+
+
+def test_a_program_that_crashes_is_reported_with_its_signal() -> None:
+    with pytest.raises(programs.CommandError, match=r"last words sh was ended by signal 9 \(Kill"):
+        programs.run(["sh", "-c", "echo last words >&2; kill -KILL $$"], 60)

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from curve_py.errors import UnsupportedError
 from curve_py.proto.share_pb2 import ShareRoute
 from node_agent import share_forwarding
 
@@ -150,3 +151,12 @@ def test_a_pod_cannot_connect_from_a_privileged_port(hosts):
     route_to(node, server)
     with pytest.raises(ConnectionRefusedError):
         pod.socket(701).connect((server.address, PORT))
+
+
+def test_a_crash_of_nft_is_named_by_its_signal(tmp_path, monkeypatch):
+    (tmp_path / "nft").write_text("#!/bin/sh\nulimit -c 0\nkill -SEGV $$\n")
+    (tmp_path / "nft").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    with pytest.raises(UnsupportedError, match="nft was ended by signal 11") as raised:
+        share_forwarding.install(TABLE, "198.18.1.1", [])
+    assert "newer version" in raised.value.remedy
