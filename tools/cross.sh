@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Cross-builds the package on Debian 12, for tools/aarch64 and for the build stage of the image.
+# Cross-builds the package on Debian, for tools/aarch64 and for the build stage of the image.
 # Source it with the target as its argument (arm64 or amd64); it sources tools/lib.sh.
 #
 # The target's libraries are unpacked into a sysroot below $CROSS_BUILD, so the machine needs the
@@ -53,10 +53,11 @@ cross_sysroot() {
 # cross_wheel [PIP OPTION...]: builds the wheel into $CROSS_BUILD/wheel. The distribution's Python
 # drives the build, because it has the version of the headers in the sysroot.
 cross_wheel() {
-  local CURVE_VENV=$CROSS_BUILD/venv CURVE_PYTHON=/usr/bin/python3 options
+  local CURVE_VENV=$CROSS_BUILD/venv CURVE_PYTHON=/usr/bin/python3 options python
   cross_sysroot
   install_requirements
-  options=("${CROSS_CMAKE_OPTIONS[@]}" "-DPython_INCLUDE_DIR=$CROSS_SYSROOT/usr/include/python3.11")
+  python=$(basename "$(realpath "$CURVE_PYTHON")")
+  options=("${CROSS_CMAKE_OPTIONS[@]}" "-DPython_INCLUDE_DIR=$CROSS_SYSROOT/usr/include/$python")
   rm -rf "$CROSS_BUILD/wheel"
   _PYTHON_HOST_PLATFORM=linux-$CROSS_PROCESSOR CMAKE_BUILD_PARALLEL_LEVEL=$CURVE_JOBS \
     SKBUILD_BUILD_DIR=$CROSS_BUILD/package \

@@ -31,6 +31,8 @@ _LARGE_BYTES = 16 << 30
 _INODES_MAX = 2**32 - 1
 _GROUP_FREE_BLOCKS_MIN = 50  # resize2fs leaves out a last group with fewer
 _CAP_SYS_RESOURCE = 24
+# The last two are defaults of some distributions only. A volume's format must not depend on that.
+_FEATURES = "64bit,meta_bg,^resize_inode,^orphan_file,^metadata_csum_seed"
 # libext2fs otherwise updates the superblock with one write for each field, and a program that is
 # killed between two of them leaves a wrong checksum.
 _WHOLE_BLOCK_WRITES = {"UNIX_IO_FORCE_BOUNCE": "1"}
@@ -167,7 +169,7 @@ def _mkfs_words(device: str, options: list[str]) -> list[str]:
         groups = max(1, -(-(size_bytes - 2 * _MIB) // _GROUP_BYTES))
         chosen["-N"] = str(groups * _GROUP_INODES)
     # No zeros are written where there are zeros already: the volume stays thin.
-    lists = {"-O": "64bit,meta_bg,^resize_inode", "-E": "nodiscard,assume_storage_prezeroed=1"}
+    lists = {"-O": _FEATURES, "-E": "nodiscard,assume_storage_prezeroed=1"}
     if is_mapping(device):  # unwritten sectors decrypt to random bytes
         lists["-E"] = "nodiscard,lazy_itable_init=1"
     for flag, value in pairs:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from itertools import pairwise
 
 from csi_driver.mounter.programs import CommandError, device_bytes, run
 from curve_py.sizes import format_size
@@ -20,6 +21,9 @@ _GROUP_BYTES = 1 << 30  # mkfs.xfs chooses at least this from 4 GiB on
 _LAST_GROUP_BYTES = 32 << 20  # mkfs.xfs wants two groups, and leaves out one of less than 16 MiB
 _GROUP_HEADER_BYTES = 2 * BLOCK_BYTES  # 40 KiB of headers and roots can straddle two blocks
 _IN_PROGRESS_OFFSET = 126  # of sb_inprogress in the superblock
+# Newer versions of mkfs.xfs turn these on, but a volume must mount on every node. Linux 6.1 lacks
+# most of them, and calls nrext64 experimental. rmapbt costs space, and time in each allocation.
+_NEWER_FEATURES = {"-m": ("rmapbt", "metadir"), "-i": ("nrext64", "exchange"), "-n": ("parent",)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,12 +46,12 @@ def read_layout(target: str, seconds: float) -> Layout:
 
 def make(device: str, uuid: str, options: list[str], seconds: float) -> None:
     """Formats a device. `options` are words that mkfs_options.py has accepted."""
-    run([*_mkfs(device, options), "-q", "-m", f"uuid={uuid}", device], seconds)
+    run([*_mkfs(device, options, seconds), "-q", "-m", f"uuid={uuid}", device], seconds)
 
 
 def format_bytes(device: str, options: list[str], seconds: float) -> int:
     """At most how much `make` and the whole log allocate in the pool."""
-    _, output = run([*_mkfs(device, options), "-N", device], seconds, (0, 1))
+    _, output = run([*_mkfs(device, options, seconds), "-N", device], seconds, (0, 1))
     groups = re.search(r"agcount=(\d+)", output)
     log = re.search(r"log\s*=internal.*bsize=(\d+)\s+blocks=(\d+)", output)
     if groups is None or log is None:  # mkfs refuses the options, which `make` reports
@@ -63,7 +67,7 @@ def growth_bytes(device: str, target: str, seconds: float) -> int:
     return max(0, new_groups) * _GROUP_HEADER_BYTES
 
 
-def _mkfs(device: str, options: list[str]) -> list[str]:
+def _mkfs(device: str, options: list[str], seconds: float) -> list[str]:
     size_bytes = device_bytes(device)
     words = list(options)
     # On a device with 512-byte sectors, each log write would make the leader read the rest.
@@ -73,7 +77,15 @@ def _mkfs(device: str, options: list[str]) -> list[str]:
     if size_bytes < 4 * _GROUP_BYTES and not shapes_groups:
         group_mib = min(_GROUP_BYTES, size_bytes - _LAST_GROUP_BYTES) >> 20
         words += ["-d", f"agsize={group_mib}m", "-l", "agnum=0"]  # the last group may be too small
-    return ["mkfs.xfs", "-f", "-K", *words]
+    command = ["mkfs.xfs", "-f", "-K", *words]
+    # It refuses to turn off a feature that it does not know, or that the options have named.
+    _, planned = run([*command, "-N", device], seconds, (0, 1))
+    for flag, features in _NEWER_FEATURES.items():
+        chosen = ",".join(value for each, value in pairwise(options) if each == flag)
+        for feature in features:
+            if f"{feature}=1" in planned and feature not in chosen:
+                command += [flag, f"{feature}=0"]
+    return command
 
 
 def is_half_made(device: str) -> bool:

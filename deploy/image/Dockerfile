@@ -5,7 +5,7 @@
 # Debian 12's buildah compiles under emulation unless it is also given
 #   --build-arg BUILDPLATFORM=linux/amd64 --build-arg TARGETPLATFORM=linux/arm64
 # Docker needs BuildKit, its default since version 23.
-FROM --platform=$BUILDPLATFORM docker.io/library/debian:12-slim AS build
+FROM --platform=$BUILDPLATFORM docker.io/library/debian:13-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends \
       build-essential cmake ninja-build pkg-config python3-dev python3-venv ca-certificates \
       liburing-dev libssl-dev && rm -rf /var/lib/apt/lists/*
@@ -38,15 +38,16 @@ RUN if [ -z "$TARGETARCH" ] || [ "$TARGETARCH" = "$(dpkg --print-architecture)" 
       rm -rf build /root/.cache/pip; \
     fi
 
-FROM --platform=$TARGETPLATFORM docker.io/library/debian:12-slim
+FROM --platform=$TARGETPLATFORM docker.io/library/debian:13-slim
 # What the extension is linked with, the mount helper's programs, and the programs with which the
-# agent forwards the ports of shares. Ganesha comes from the first stage with its own libraries.
-# It reads /etc/netconfig of libtirpc-common, and /etc/mtab, which containerd does
-# not provide. The package nvme-cli generates a host identity, which nodes must not share.
+# agent forwards the ports of shares. Ganesha comes from the first stage, because its package would
+# bring rpcbind, D-Bus and mount.nfs. It reads /etc/netconfig of libtirpc-common, and /etc/mtab,
+# which containerd does not provide.
+# The package nvme-cli generates a host identity, which nodes must not share.
 # Workers read qcow2 images with QEMU's tools, and need the CA certificates for HTTPS.
 # `curve-operator move-in` copies with rsync.
 RUN apt-get update && apt-get install -y --no-install-recommends \
-      python3 liburing2 libssl3 e2fsprogs xfsprogs util-linux mount cryptsetup-bin dmsetup \
+      python3 liburing2 libssl3t64 e2fsprogs xfsprogs util-linux mount cryptsetup-bin dmsetup \
       libtirpc-common netbase nftables conntrack iproute2 nvme-cli \
       qemu-utils libnbd0 ca-certificates rsync && \
     rm -rf /var/lib/apt/lists/* /etc/nvme/hostnqn /etc/nvme/hostid && \

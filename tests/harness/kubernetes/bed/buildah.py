@@ -18,9 +18,11 @@ from harness.kubernetes.bed import programs
 from harness.kubernetes.bed.cache import CACHE, cached, locked
 from harness.kubernetes.bed.commands import Word, run
 
-BASE = "docker.io/library/debian:12-slim"
+BASE = "docker.io/library/debian:13-slim"
 BASE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
+# The Dockerfile of a release may name an older base.
+_SUITES = {BASE: "trixie", "docker.io/library/debian:12-slim": "bookworm"}
 _BASE_ENVIRONMENT = [
     f"PATH={BASE_PATH}",
     # As in tools/lib.sh. With pip's temporary build directory, ccache would find nothing again.
@@ -33,13 +35,14 @@ _BASE_ENVIRONMENT = [
 
 @dataclass(frozen=True)
 class Builder:
-    """Builds for this machine, or for Debian's architecture `foreign`, in a store of its own.
+    """Builds on `base` for this machine or Debian's architecture `foreign`, in a store of its own.
 
     `enter` is the command prefix under which the foreign programs run (emulation.py).
     """
 
     foreign: str = ""
     enter: Sequence[str] = ()
+    base: str = BASE
 
     def build(self, dockerfile: Path, context: Path, output: Path) -> None:
         """Builds the image into the directory `output`. Unchanged steps come from the cache."""
@@ -72,7 +75,7 @@ class Builder:
             self._buildah("rm", container)
 
     def _named(self, name: str) -> str:
-        return f"{name}-{self.foreign}" if self.foreign else name
+        return "-".join(filter(None, [name, _SUITES[self.base], self.foreign]))
 
     def _buildah(self, verb: str, *arguments: Word) -> str:
         store = CACHE / self._named("buildah")
@@ -86,14 +89,14 @@ class Builder:
         policy = {"default": [{"type": "insecureAcceptAnything"}]}
         (store / "policy.json").write_text(json.dumps(policy))
         if not self.foreign:
-            self._commit(debian_root(), BASE)
+            self._commit(debian_root(self.base), self.base)
             return
         # As in a registry, the name of the base stands for a list with one image per platform.
-        foreign_root = cached(self._named("bootstrap"), "bookworm", self._bootstrap_foreign)
-        self._commit(debian_root(), "native")
+        foreign_root = cached(self._named("bootstrap"), None, self._bootstrap_foreign)
+        self._commit(debian_root(self.base), "native")
         self._commit(foreign_root, "foreign", f"--arch={self.foreign}")
         members = (f"containers-storage:localhost/{name}" for name in ("native", "foreign"))
-        self._buildah("manifest", "create", BASE, *members)
+        self._buildah("manifest", "create", self.base, *members)
 
     def _commit(self, root: Path, name: str, *settings: str) -> None:
         container = self._buildah("from", "scratch")
@@ -105,13 +108,18 @@ class Builder:
     def _bootstrap_foreign(self, root: Path) -> None:
         # In a container, debootstrap creates no device nodes, which a user namespace cannot do.
         program = ["env", "container=lxc", "debootstrap", f"--arch={self.foreign}"]
-        _run_unshared(*program, "--variant=minbase", "bookworm", root, enter=self.enter)
+        _run_unshared(*program, "--variant=minbase", _SUITES[self.base], root, enter=self.enter)
         _slim(root)
 
 
-def debian_root() -> Path:
-    """Returns the root file system of the base image."""
-    return cached("bootstrap", "bookworm with ccache", _bootstrap)
+def base_of(dockerfile: Path) -> str:
+    return next(base for base in _SUITES if base in dockerfile.read_text())
+
+
+def debian_root(base: str = BASE) -> Path:
+    """Returns the root file system of a base image."""
+    suite = _SUITES[base]
+    return cached(f"bootstrap-{suite}", "with ccache", lambda root: _bootstrap(suite, root))
 
 
 def _volumes(scratch: Path) -> list[str]:
@@ -144,8 +152,8 @@ def _run_unshared(*command: Word, enter: Sequence[str] = ()) -> str:
     return run(*enter, *unshare, *command, environment=environment)
 
 
-def _bootstrap(root: Path) -> None:
-    _run_unshared("debootstrap", "--variant=minbase", "--include=ccache", "bookworm", root)
+def _bootstrap(suite: str, root: Path) -> None:
+    _run_unshared("debootstrap", "--variant=minbase", "--include=ccache", suite, root)
     _slim(root)
 
 

@@ -91,7 +91,9 @@ def foreign_curve(builder: buildah.Builder) -> Image:
 
 
 def released_curve(version: str) -> Image:
-    return _curve(f"images/curve-{version}", released_source(version), buildah.Builder())
+    source = released_source(version)
+    builder = buildah.Builder(base=buildah.base_of(source / _DOCKERFILE))
+    return _curve(f"images/curve-{version}", source, builder)
 
 
 def released_source(version: str) -> Path:
