@@ -140,6 +140,16 @@ def test_a_stopped_server_keeps_the_node_that_it_needs():
     assert place(disk="network").home == place(volume="").home == ""
 
 
+@pytest.mark.parametrize("is_metaserver", [True, False])
+def test_only_a_metaserver_counts_as_started_before_its_startup_probe_passes(is_metaserver):
+    container = {"name": "", "image": "", "imageID": "", "ready": False, "restartCount": 0}
+    container |= {"started": False, "state": {"running": {}}}
+    pod = Pod.from_dict({"metadata": {}, "status": {"containerStatuses": [container]}})
+    waiting = Place("server", is_metaserver, "a", PersistentVolumeClaim(), pod)
+    assert waiting.has_started == is_metaserver
+    assert waiting.is_new
+
+
 @pytest.mark.parametrize(
     ("manager", "disk", "count"), [("GKE", "local", 1), ("GKE", "network", 0), ("", "local", 0)]
 )
