@@ -80,8 +80,9 @@ class Attachments:
         if volume.is_share:  # even a steal would only get the device that the server has mounted
             raise ConflictError(
                 f"Volume '{volume.name}' is a share, which this node serves.",
-                "To repair its file system, attach it with --steal on another node, or after "
-                "stopping this node's share server. On a cluster of `curve up`, --steal is enough.",
+                f"`curve volume repair {volume.name}` repairs its file system. For other work, "
+                "attach it with --steal on another node, or after stopping this node's share "
+                "server. On a cluster of `curve up`, --steal is enough.",
             )
         if not request.steal:
             raise ConflictError(

@@ -22,7 +22,7 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 import grpc
 
 from csi_driver.failures import CsiError
-from csi_driver.mounter import commands, luks, nfs, nvme
+from csi_driver.mounter import checkers, commands, luks, nfs, nvme
 from csi_driver.mounter.nvme_table import read_subsystems
 from csi_driver.mounter.process import LENGTH
 from csi_driver.mounter.programs import CHECK_SECONDS, LONG_SECONDS, QUICK_SECONDS
@@ -40,6 +40,7 @@ _DOING = {
     "reading": "probe format_bytes growth_bytes",
     "formatting": "make_file_system allocate_log",
     "checking the file system on": "check",
+    "repairing the file system on": "repair",
     "mounting": "mount mount_nfs bind",
     "unmounting": "unmount",
     "growing": "grow grow_unmounted luks_grow",
@@ -66,6 +67,7 @@ class MountError(CsiError):
             "busy": grpc.StatusCode.FAILED_PRECONDITION,
             "occupied": grpc.StatusCode.FAILED_PRECONDITION,
             "refused": grpc.StatusCode.FAILED_PRECONDITION,
+            "damaged": grpc.StatusCode.FAILED_PRECONDITION,
             "privilege": grpc.StatusCode.FAILED_PRECONDITION,
             "limit": grpc.StatusCode.OUT_OF_RANGE,
             "host_exhausted": grpc.StatusCode.RESOURCE_EXHAUSTED,
@@ -208,6 +210,7 @@ class Mounter:
     format_bytes = remote(commands.format_bytes)
     allocate_log = remote(commands.allocate_log, LONG_SECONDS)
     check = remote(commands.check)
+    repair = remote(checkers.repair)
     check_unclaimed = remote(commands.check_unclaimed)
     thaw_unmounted = remote(commands.thaw_unmounted, LONG_SECONDS)
     mount = remote(commands.mount)

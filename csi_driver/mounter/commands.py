@@ -40,6 +40,8 @@ _BOUND_ATTRIBUTE = "trusted.curve.bound"
 _EDGE_BYTES = 1 << 20
 _TRIM_BYTES = 4 << 30
 _TRIM_SECONDS = 60.0  # of one part; the volume is held meanwhile
+# What mount prints for EUCLEAN, EBADMSG, EIO and EINVAL, with which the kernel rejects damage.
+_DAMAGE = re.compile(r"needs cleaning|Bad message|can't read superblock|bad superblock")
 _BUSY_TRIES, _BUSY_PAUSE_SECONDS = 20, 0.05
 
 
@@ -141,12 +143,11 @@ def _log_offsets(device: str, kind: str, seconds: float) -> list[int]:
 
 def check(device: str, kind: str, seconds: float = CHECK_SECONDS) -> None:
     """Before it is mounted for writing. xfs replays its log when it is mounted, and checks then.
-    Raises "refused" for one that is damaged or in use.
+    Raises "damaged", and "refused" for one that is in use.
     """
+    check_unclaimed(device)
     if kind == "ext4":
         ext4.check(device, seconds)
-    else:
-        check_unclaimed(device)
 
 
 def check_unclaimed(device: str) -> None:
@@ -185,14 +186,15 @@ def grow_unmounted(device: str, seconds: float = CHECK_SECONDS / 4) -> bool:
 def mount(
     source: str, target: str, kind: str, options: list[str], seconds: float = LONG_SECONDS - 5
 ) -> None:
-    """Raises CommandError "refused" for options that the kernel does not take, among others."""
+    """Raises CommandError "damaged", or "refused" for options that the kernel does not take."""
     chosen = ["-o", ",".join(options)] if options else []
     try:
         run(["mount", "-t", kind, *chosen, source, target], seconds)
     except CommandError as error:
         if error.kind != "failed":
             raise
-        raise CommandError("refused", _why_not_mounted(source, kind, options, error)) from None
+        cause = _why_not_mounted(source, kind, options, error)
+        raise CommandError("damaged" if _DAMAGE.search(cause) else "refused", cause) from None
 
 
 def _why_not_mounted(source: str, kind: str, flags: list[str], error: CommandError) -> str:

@@ -35,7 +35,7 @@ _CAP_SYS_RESOURCE = 24
 _FEATURES = "64bit,meta_bg,^resize_inode,^orphan_file,^metadata_csum_seed"
 # libext2fs otherwise updates the superblock with one write for each field, and a program that is
 # killed between two of them leaves a wrong checksum.
-_WHOLE_BLOCK_WRITES = {"UNIX_IO_FORCE_BOUNCE": "1"}
+WHOLE_BLOCK_WRITES = {"UNIX_IO_FORCE_BOUNCE": "1"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,16 +187,16 @@ def journal_blocks(device: str, seconds: float) -> tuple[int, list[int]]:
 
 
 def check(device: str, seconds: float, *, force: bool = False) -> None:
-    """Repairs what is safe to repair without a person. Raises "refused" for anything else."""
+    """Repairs what is safe to repair without a person. Raises "damaged" for anything else."""
     command = ["e2fsck", "-p", *(["-f"] if force else []), device]
-    code, output = run(command, seconds, (0, 1, 2, 4, 8), _WHOLE_BLOCK_WRITES)
+    code, output = run(command, seconds, (0, 1, 2, 4, 8), WHOLE_BLOCK_WRITES)
     if code == 4 and re.search(r"resize inode|\binode 7\b", output, re.IGNORECASE):
         # An interrupted growth leaves this. e2fsck -p stops here, though no file is affected.
         _drop_resize_inode(device, [], seconds)
-        code, output = run(command, seconds, (0, 1, 2, 4, 8), _WHOLE_BLOCK_WRITES)
+        code, output = run(command, seconds, (0, 1, 2, 4, 8), WHOLE_BLOCK_WRITES)
     if code >= 4:
         finding = "is damaged" if code & 4 else "cannot be checked"
-        raise CommandError("refused", f"The file system on {device} {finding}: {summary(output)}")
+        raise CommandError("damaged", f"The file system on {device} {finding}: {summary(output)}")
 
 
 def _drop_resize_inode(device: str, changes: list[str], seconds: float) -> None:
@@ -207,7 +207,7 @@ def _drop_resize_inode(device: str, changes: list[str], seconds: float) -> None:
     # -n: debugfs would not open a file system whose bitmaps have checksums that are out of date.
     command = ["debugfs", "-w", "-n", "-f", "-", device]
     for script in ("\n".join(requests), "clri <7>"):
-        run(command, seconds, (0,), _WHOLE_BLOCK_WRITES, script + "\n")
+        run(command, seconds, (0,), WHOLE_BLOCK_WRITES, script + "\n")
 
 
 def grow_unmounted(device: str, seconds: float) -> bool:
@@ -232,7 +232,7 @@ def grow_unmounted(device: str, seconds: float) -> bool:
         check(device, seconds, force=True)
         if "meta_bg" not in read_layout(device, seconds).features:  # debugfs exits with 0 anyway
             raise CommandError("failed", f"debugfs did not give {device} the feature meta_bg.")
-    run(["resize2fs", device, str(blocks)], seconds, (0,), _WHOLE_BLOCK_WRITES)
+    run(["resize2fs", device, str(blocks)], seconds, (0,), WHOLE_BLOCK_WRITES)
     return True
 
 

@@ -22,7 +22,7 @@ from collections.abc import Callable
 from typing import Any
 
 # Loaded now, because an upgrade may replace the files before a request names them.
-from csi_driver.mounter import commands, luks, nfs, nvme  # noqa: F401
+from csi_driver.mounter import checkers, commands, luks, nfs, nvme  # noqa: F401
 from csi_driver.mounter.programs import CommandError
 from curve_py.errors import HostError
 from curve_py.host_errors import host_error, quoted_host_error

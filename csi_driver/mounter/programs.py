@@ -23,8 +23,8 @@ CHECK_SECONDS = 24 * 3600.0  # one that is killed amid repairs would begin anew,
 
 class CommandError(Exception):
     """A command failed. `kind` is failed, busy, missing, dead, timeout, occupied (something else is
-    at the path), refused (the request cannot be met), privilege, or limit (a file system has
-    reached the largest size of its layout).
+    at the path), refused (the request cannot be met), damaged (the file system needs a repair),
+    privilege, or limit (a file system has reached the largest size of its layout).
     """
 
     def __init__(self, kind: str, message: str, output: str = "") -> None:

@@ -29,6 +29,7 @@ from csi_driver.mounter.client import Mounter, MountError
 from csi_driver.node.devices import Devices, Owner, number_of
 from csi_driver.node.full_pool import naming_a_full_pool, open_headroom
 from csi_driver.node.growth import Growth
+from csi_driver.node.repairs import Repairs, naming_the_repair
 from csi_driver.request import encryption
 from csi_driver.request.capabilities import Access
 from csi_driver.request.handle import Handle
@@ -52,6 +53,7 @@ _KIND_OF = {content: kind for kind, content in _CONTENT_OF.items()}
 _UNTOUCHED = (pb.VOLUME_CONTENT_NEW, pb.VOLUME_CONTENT_UNSPECIFIED)
 # The same UUID may be mounted here: a dead device's remains, or what the volume is a copy of.
 _OPTIONS = {"ext4": [], "xfs": ["nouuid"]}
+_WITHOUT_SUPERBLOCK = ("", "xfs_external_log")  # what a probe finds of such a file system
 _RELEASE_SECONDS = 10.0  # for an unmounted file system to release its device
 _RELEASE_PAUSE_SECONDS = 0.25
 _BUSY_SECONDS = 2.0  # the driver's own looks at a mount keep it busy for a moment
@@ -63,6 +65,7 @@ class Staging:
         self._devices = devices
         self._mounter = mounter
         self.growth = Growth(client, mounter)
+        self.repairs = Repairs(client, mounter)
         # By target: dead mounts that only their Pods' containers still have, for lost_mounts.py.
         self.unbound: dict[str, Mount] = {}
 
@@ -142,8 +145,9 @@ class Staging:
         if reads_only:  # with its journal, or files that were synced could be missing
             options.append("ro")
         async with naming_a_full_pool(self._client, volume.id):
-            await self._prepare(volume, device, access.file_system, reads_only, on_headroom)
-            await self._mounter.mount(device.device, path, access.file_system, options)
+            with naming_the_repair(volume, reads_only=reads_only):
+                await self._prepare(volume, device, access.file_system, reads_only, on_headroom)
+                await self._mounter.mount(device.device, path, access.file_system, options)
         await self._grow(device, access, path, mode)
 
     async def _thaw_unmounted(self, volume: pb.Volume, device: agent_pb2.Device) -> None:
@@ -240,6 +244,12 @@ class Staging:
             options = checked_mkfs_options(words, wanted)
             await self.growth.format(device, wanted, volume.uuid, options)
             found = wanted
+        elif (
+            (known if found in _WITHOUT_SUPERBLOCK else found) == wanted
+            and not reads_only
+            and await self.repairs.run_if_requested(volume, device, wanted, is_full=on_headroom)
+        ):
+            found = await self._mounter.probe(device.device)
         if found == SIGNATURE:
             raise failed_precondition(
                 f"Volume '{volume.name}' has {found} on it, and is left as it is. Use a "
@@ -247,9 +257,10 @@ class Staging:
                 "PersistentVolume a volumeHandle that begins with curve-luks-."
             )
         if found != wanted:
-            raise failed_precondition(
+            raise MountError(
+                "damaged" if known and found in _WITHOUT_SUPERBLOCK else "refused",
                 f"Volume '{volume.name}' has {found or 'nothing that is known'} on it, not "
-                f"{wanted}, and is not known to be new: no file system is made on it."
+                f"{wanted}, and is not known to be new: no file system is made on it.",
             )
         if reads_only:
             return

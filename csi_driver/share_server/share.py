@@ -269,6 +269,8 @@ class Share:
         """Formatting or a replay of the log may take long, but only on a device that answers."""
         while True:
             await asyncio.sleep(5 * _PROBE_SECONDS)
+            if self._record.handle.volume_id in self._parts.staging.repairs.running:
+                self._record.tell(failure="")  # a move to another server would cut the checker off
             with contextlib.suppress(CurveError, CsiError):  # staging fails with a better message
                 if device := await self._parts.devices.find(self._record.handle):
                     await self._probe_device(self._helper.read_device(device.device))

@@ -10,6 +10,7 @@ import typer
 from curve_py.client import Cluster
 from curve_py.errors import NotFoundError
 from curve_py.rules.labels import holds, parse_conditions
+from curve_py.types import REPAIR_LABEL
 
 if TYPE_CHECKING:
     from curve_py.records.pools import PoolInfo
@@ -60,4 +61,5 @@ def selected(
 
 
 def labels_text(labels: Mapping[str, str]) -> str:
-    return ", ".join(f"{key}={value}" for key, value in sorted(labels.items())) or "-"
+    """Without the record of a repair, which `curve volume repair --last` shows."""
+    return ", ".join(f"{k}={v}" for k, v in sorted(labels.items()) if k != REPAIR_LABEL) or "-"

@@ -199,6 +199,7 @@ _GROUPS = {
             "export": "volume.export",
             "unexport": "volume.unexport",
             "check": "volume.check",
+            "repair": "volume.repair",
             "trace": "volume.trace",
             "headroom": "volume.headroom",
         },

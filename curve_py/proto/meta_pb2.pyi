@@ -1398,6 +1398,36 @@ class LabelVolumeRequest(_message.Message):
     remove: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., remove: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class RequestRepairRequest(_message.Message):
+    __slots__ = ("header", "name", "volume_id")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    name: str
+    volume_id: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ...) -> None: ...
+
+class BeginRepairRequest(_message.Message):
+    __slots__ = ("header", "volume_id")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    volume_id: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ...) -> None: ...
+
+class EndRepairRequest(_message.Message):
+    __slots__ = ("header", "volume_id", "failure", "output")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    OUTPUT_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    volume_id: int
+    failure: str
+    output: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., failure: _Optional[str] = ..., output: _Optional[str] = ...) -> None: ...
+
 class SetSectorSizeRequest(_message.Message):
     __slots__ = ("header", "name", "volume_id", "sector_bytes")
     HEADER_FIELD_NUMBER: _ClassVar[int]

@@ -339,6 +339,21 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.SetVolumeContentRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
                 _registered_method=True)
+        self.RequestRepair = channel.unary_unary(
+                '/curve.v1.MetaService/RequestRepair',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.RequestRepairRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+                _registered_method=True)
+        self.BeginRepair = channel.unary_unary(
+                '/curve.v1.MetaService/BeginRepair',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.BeginRepairRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+                _registered_method=True)
+        self.EndRepair = channel.unary_unary(
+                '/curve.v1.MetaService/EndRepair',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.EndRepairRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+                _registered_method=True)
         self.GetVolumeMap = channel.unary_unary(
                 '/curve.v1.MetaService/GetVolumeMap',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.GetVolumeMapRequest.SerializeToString,
@@ -1075,6 +1090,27 @@ class MetaServiceServicer:
     def SetVolumeContent(self, request, context):
         """Before the volume is used that way. CONFLICT: it holds something else.
         """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RequestRepair(self, request, context):
+        """The repair of a file system, whose record is a label of the answer (curve_py/rules/repairs.py). A request while one
+        is open changes nothing. CONFLICT: the volume is new, or a raw block device.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def BeginRepair(self, request, context):
+        """For the node that has the volume attached and unmounted. It may run the checker if the answer says "running".
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def EndRepair(self, request, context):
+        """Missing associated documentation comment in .proto file."""
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
@@ -1832,6 +1868,21 @@ def add_MetaServiceServicer_to_server(servicer, server):
             'SetVolumeContent': grpc.unary_unary_rpc_method_handler(
                     servicer.SetVolumeContent,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.SetVolumeContentRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
+            ),
+            'RequestRepair': grpc.unary_unary_rpc_method_handler(
+                    servicer.RequestRepair,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.RequestRepairRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
+            ),
+            'BeginRepair': grpc.unary_unary_rpc_method_handler(
+                    servicer.BeginRepair,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.BeginRepairRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
+            ),
+            'EndRepair': grpc.unary_unary_rpc_method_handler(
+                    servicer.EndRepair,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.EndRepairRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
             ),
             'GetVolumeMap': grpc.unary_unary_rpc_method_handler(
@@ -3745,6 +3796,87 @@ class MetaService:
             target,
             '/curve.v1.MetaService/SetVolumeContent',
             curve__py_dot_proto_dot_meta__pb2.SetVolumeContentRequest.SerializeToString,
+            curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RequestRepair(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/RequestRepair',
+            curve__py_dot_proto_dot_meta__pb2.RequestRepairRequest.SerializeToString,
+            curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def BeginRepair(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/BeginRepair',
+            curve__py_dot_proto_dot_meta__pb2.BeginRepairRequest.SerializeToString,
+            curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def EndRepair(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/EndRepair',
+            curve__py_dot_proto_dot_meta__pb2.EndRepairRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
             options,
             channel_credentials,

@@ -12,14 +12,20 @@ import re
 from collections.abc import Iterable, Mapping
 
 from curve_py.errors import InvalidError
-from curve_py.types import CLAIM_LABEL, ENCRYPTED_LABEL, LABELS_CHARACTERS_MAX, LABELS_MAX
+from curve_py.types import (
+    CLAIM_LABEL,
+    ENCRYPTED_LABEL,
+    LABELS_CHARACTERS_MAX,
+    LABELS_MAX,
+    REPAIR_LABEL,
+)
 
 _CONDITION_FORMS = "Write KEY=VALUE, KEY!=VALUE or KEY."
 _QUOTES = "\"'\u2018\u2019\u201c\u201d"
 _LIST_ITEM = re.compile(rf"[\w./-]+(=[^={_QUOTES}]*|-)")
 _FOREIGN = re.compile(r"!|[^=]*\s(not)?in\s*\(")
 _SPACED_LIST = re.compile(r"=\s*\S+\s+[\w./-]+!?=")
-_DRIVER_PREFIXES = ("csi.", "kubernetes.claim", "kubernetes.snapshot")
+_DRIVER_PREFIXES = ("csi.", "kubernetes.claim", "kubernetes.snapshot", REPAIR_LABEL)
 
 
 def is_reserved(key: str) -> bool:

@@ -67,6 +67,7 @@ from metaserver.features.policies.rpc import PolicyCalls
 from metaserver.features.pools.duties import Forming, Pools
 from metaserver.features.pools.headroom import Headroom
 from metaserver.features.pools.rpc import PoolCalls
+from metaserver.features.repairs.rpc import RepairCalls
 from metaserver.features.replicas.consent import fence_users
 from metaserver.features.replicas.demand import DemandSampler
 from metaserver.features.replicas.duties import Recovery
@@ -306,6 +307,7 @@ def assemble(
         PolicyCalls(*base, policies, workers, sightings, notes),
         ConditionCalls(*base, workers, shares, gateways),
         SnapshotCalls(*base, taker, orders),
+        RepairCalls(*base, taker),
         RepositoryCalls(*base),
         BackupCalls(*base, tasks, notes),
         CloneCalls(*base, clones, shares, notes),

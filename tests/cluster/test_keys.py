@@ -48,14 +48,14 @@ RPCS = {
     "AaPpVvW": "GetSnapshot ListSnapshots GetBackupNotes",
     "AaPpVvN": "GetVolumeConditions GetShare GetExport ListVolumes",
     "AaPp": """CreateVolume CloneVolume LoadVolume CreateBackup UpdateSchedules SetVolumeQos
-        SetPolicy PausePolicy ResumePolicy RunPolicy DeletePolicy LabelVolume
+        SetPolicy PausePolicy ResumePolicy RunPolicy DeletePolicy LabelVolume RequestRepair
         RenameVolume DeleteVolume RestoreVolume PurgeVolume PublishVolume UnpublishVolume
         CreateExport UpdateExport DeleteExport CreateSnapshots DeleteSnapshot RollbackVolume
         FlattenVolume CancelTransfer RetryTransfer PrepareWorker CreateShare UpdateShare
         UnwrapDataKey PublishShare UnpublishShare CreateShareDirectory ResizeShareDirectory
         DeleteShareDirectory SetSectorSize CreateMirror SyncMirror DemoteMirror PromoteMirror
         ResyncMirror DisableMirror DrillMirror""",
-    "AaPpNS": "ResizeVolume SetVolumeContent",
+    "AaPpNS": "ResizeVolume SetVolumeContent BeginRepair EndRepair",
     "AaNS": "OpenHeadroom",
     "Aa": "CheckCopyset TraceVolume",
     "AaPpNGW": "AttachVolume DetachVolume GetVolumeMap WatchVolumeMap ReportStall",

@@ -15,6 +15,7 @@ from curve_py.cli.tree import app
 SEED = os.environ.get("SEAMS_SEED")
 LONG_SECONDS = 1800
 LEFT_OUT = {
+    "volume repair": "it needs a node that mounts the volume",
     "volume headroom": "it matters only in a full pool",
     "volume trace": "it only measures",
     **{

@@ -14,6 +14,7 @@ import pytest
 from harness.cluster import RunningCluster
 from harness.nodes.csi import GIB, MIB, CsiNode, mount_capability, refusal, small_cluster
 from harness.nodes.csi_volumes import expand_here, file_system_bytes
+from harness.nodes.damage import request_repair
 from harness.wait import eventually
 
 from csi_driver.proto import csi_pb2 as csi
@@ -68,8 +69,18 @@ def test_file_systems_go_on_when_others_fill_the_pool(
             os.pwrite(file, b"b" * 4096, number * 7 * 4096 % FILE_BYTES)
             os.fsync(file)
         number += 1
-    for volume, file in zip(volumes, files, strict=True):
+    for file in files:
         os.close(file)
+
+    # A checker could run out of space half-way, so none starts.
+    eventually(lambda: "pool_full" in health_codes(small), "the pool is reported full")
+    node.end_use(volumes[0])
+    request_repair(small, "overwritten-ext4")
+    node.use(volumes[0], mount_capability())
+    shown = small.run("volume", "repair", "overwritten-ext4", "--last", json=False)
+    assert "Pool 'default' is full" in shown.stderr
+    assert not small.curve("snapshot", "list")["snapshots"]
+    for volume in volumes:
         node.end_use(volume)
         node.delete(volume)
 

@@ -1,20 +1,39 @@
-"""What the kubelet does not put right by itself: devices that were lost, staging that failed."""
+"""What the kubelet does not put right by itself: lost devices, failed staging, and damage."""
 
 from __future__ import annotations
 
 import contextlib
 import os
+import re
+import signal
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import grpc
 import pytest
-from harness.nodes.csi import MIB, CsiNode, block_capability, mount_capability
+from harness.nodes.csi import (
+    MIB,
+    CsiNode,
+    Mode,
+    block_capability,
+    mount_capability,
+    refusal,
+    remove,
+)
+from harness.nodes.damage import NAMELESS_DIRECTORY, damage, request_repair
 from harness.wait import eventually
 
 from curve_py.client.agent import AgentClient
 from curve_py.errors import ConflictError
 from curve_py.proto import agent_pb2
+from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.repairs import RUNS_MAX, repair_of
 
 MOUNT, BLOCK = mount_capability(), block_capability()
+XFS = mount_capability("xfs")
+REFUSED = grpc.StatusCode.FAILED_PRECONDITION
 
 
 @pytest.mark.parametrize("kind", ["xfs", "block"])
@@ -131,7 +150,7 @@ def test_a_device_that_nobody_will_unstage_goes(node: CsiNode) -> None:
 
 
 def test_a_repair_by_hand_is_left_alone(node: CsiNode) -> None:
-    """As docs/reference/csi.md says it: end the pod, attach, repair, detach, start the pod."""
+    """End the pod, attach, repair, detach, start the pod."""
     volume = node.create("by-hand", MOUNT)
     node.use(volume, MOUNT)
     number = node.devices()[0].volume_id
@@ -149,3 +168,174 @@ def test_a_repair_by_hand_is_left_alone(node: CsiNode) -> None:
     node.use(volume, MOUNT)
     node.end_use(volume)
     node.delete(volume)
+
+
+def with_a_file(node, name, capability=MOUNT):
+    volume = node.create(name, capability, 320 * MIB)
+    node.shell(f"cd {node.use(volume, capability)}; mkdir d; echo kept >d/file")
+    node.end_use(volume)
+    return volume
+
+
+def snapshots_of(cluster, name):
+    return [each["name"] for each in cluster.curve("snapshot", "list", name)["snapshots"]]
+
+
+def remove_with_snapshots(cluster, node, name, volume):
+    cluster.curve("snapshot", "delete", *snapshots_of(cluster, name))
+    remove(node, volume)
+
+
+def test_the_printed_command_repairs_once_and_can_be_undone(cluster, node):
+    volume = with_a_file(node, "nameless")
+    damage(node, volume, NAMELESS_DIRECTORY)
+    said = refusal(REFUSED, node.use, volume, MOUNT)
+    assert "is damaged" in said
+    assert not snapshots_of(cluster, "nameless")
+    program, *words = re.search("`(.*)`", said)[1].split()
+    with subprocess.Popen(
+        [Path(sys.executable).with_name(program), *words],
+        env=os.environ | {"CURVE_DIR": str(cluster.directory)},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+    ) as command:
+        try:
+            assert "The repair begins if" in command.stderr.readline()
+            request_repair(cluster, "nameless")  # a second request joins the first
+            target = node.use(volume, MOUNT)
+            printed = command.communicate(timeout=120)[0]
+        finally:
+            command.kill()
+    assert command.returncode == 0
+    assert "Unconnected directory inode" in printed
+    assert [each.read_text() for each in target.glob("lost+found/*/file")] == ["kept\n"]
+    node.end_use(volume)
+
+    back, delete = (each.split()[1:] for each in re.findall("`(.*)`", printed))
+    cluster.curve(*back)
+    assert "is damaged" in refusal(REFUSED, node.use, volume, MOUNT)  # the consent is used up
+    assert snapshots_of(cluster, "nameless") == delete[2:] == back[2:]
+    cluster.curve(*delete)
+    remove(node, volume)
+
+
+def test_a_mounted_file_system_waits_and_its_log_is_replayed(cluster, node):
+    volume = node.create("dirty-log", XFS, 320 * MIB)
+    target = node.use(volume, XFS)
+    request_repair(cluster, "dirty-log")
+    node.use(volume, XFS)
+    assert not snapshots_of(cluster, "dirty-log")
+    node.shell(f"cd {target}; echo kept >file; sync file; xfs_io -x -c 'shutdown -f' .")
+    node.end_use(volume)
+    assert (node.use(volume, XFS) / "file").read_text() == "kept\n"
+    output = cluster.curve("volume", "repair", "dirty-log", "--last")["output"]
+    assert "The kernel has replayed the log" in output
+    assert "$ xfs_repair -L" not in output
+    remove_with_snapshots(cluster, node, "dirty-log", volume)
+
+
+def test_a_log_that_cannot_be_replayed_is_discarded(cluster, node):
+    volume = with_a_file(node, "bad-log", XFS)
+    node.shell(f"cd {node.use(volume, XFS)}; touch new; xfs_io -x -c 'shutdown -f' .")
+    node.end_use(volume)
+    damage(node, volume, "xfs_db -x -c 'agf 0' -c 'write -c magicnum 0' $device")
+    assert "`curve volume repair bad-log`" in refusal(REFUSED, node.use, volume, XFS)
+    request_repair(cluster, "bad-log")
+    assert (node.use(volume, XFS) / "d/file").read_text() == "kept\n"
+    assert "it is discarded" in cluster.curve("volume", "repair", "bad-log", "--last")["output"]
+    remove_with_snapshots(cluster, node, "bad-log", volume)
+
+
+@pytest.mark.parametrize("kind", ["ext4", "xfs"])
+def test_a_superblock_is_restored(cluster, node, kind):
+    name, capability = f"headless-{kind}", mount_capability(kind)
+    volume = with_a_file(node, name, capability)
+    damage(node, volume, "dd if=/dev/zero of=$device bs=4k count=1 conv=fsync")
+    assert f"`curve volume repair {name}`" in refusal(REFUSED, node.use, volume, capability)
+    request_repair(cluster, name)
+    assert (node.use(volume, capability) / "d/file").read_text() == "kept\n"
+    remove_with_snapshots(cluster, node, name, volume)
+
+
+def test_a_failed_repair_is_shown_and_not_repeated(cluster, node):
+    volume = with_a_file(node, "wiped")
+    damage(node, volume, "blkdiscard -f $device")
+    request_repair(cluster, "wiped")
+    assert "e2fsck could not repair it" in refusal(REFUSED, node.use, volume, MOUNT)
+    assert "nothing that is known" in refusal(REFUSED, node.use, volume, MOUNT)
+    (snapshot,) = snapshots_of(cluster, "wiped")
+    shown = cluster.run("volume", "repair", "wiped", "--last", json=False)
+    assert shown.returncode == 1
+    assert "Bad magic number" in shown.stderr
+    assert f"curve snapshot rollback {snapshot}" in shown.stderr
+    remove_with_snapshots(cluster, node, "wiped", volume)
+
+
+def test_a_read_only_clone_is_repaired_by_its_first_node(cluster, node):
+    readers = mount_capability("ext4", Mode.MULTI_NODE_READER_ONLY)
+    source = with_a_file(node, "bad-source")
+    damage(node, source, NAMELESS_DIRECTORY)
+    request_repair(cluster, "bad-source")  # which is no consent for the clone
+    clone = node.create("bad-clone", readers, 320 * MIB, source)
+    assert "`curve volume repair bad-clone`" in refusal(REFUSED, node.use, clone, readers)
+    request_repair(cluster, "bad-clone")
+    assert list(node.use(clone, readers).glob("lost+found/*/file"))
+    assert [each.read_only for each in node.devices()] == [True]
+    remove_with_snapshots(cluster, node, "bad-clone", clone)
+    remove(node, source)
+
+
+def test_a_checker_outlasts_its_call_and_runs_again_after_a_crash(cluster, make_node, tmp_path):
+    gate, waiting = tmp_path / "gate", tmp_path / "waiting"
+    slow = tmp_path / "e2fsck"
+    slow.write_text(
+        f"""#!/bin/sh
+        [ "$2" = -y ] && [ -e {gate} ] && echo $$ >{waiting} && exec sleep 600
+        PATH=${{PATH#*:}} exec e2fsck "$@"
+        """
+    )
+    slow.chmod(0o755)
+    node = make_node("node-2", ("env", f"PATH={tmp_path}:{os.environ['PATH']}"))
+    node.start()
+    volume = with_a_file(node, "cut-off")
+    damage(node, volume, NAMELESS_DIRECTORY)
+    request_repair(cluster, "cut-off")
+    gate.touch()
+    context = node.publish(volume, MOUNT)
+    with ThreadPoolExecutor() as pool:
+        first = pool.submit(node.stage, volume, MOUNT, context)
+        checker = int(eventually(lambda: waiting.exists() and waiting.read_text()))
+        try:
+            assert len(snapshots_of(cluster, "cut-off")) == 1
+            refusal(grpc.StatusCode.ABORTED, node.stage, volume, MOUNT, context)
+        finally:
+            node.kill_driver()
+            os.kill(checker, signal.SIGKILL)
+        assert first.exception()
+    gate.unlink()
+    node.start_driver()
+    assert list(node.use(volume, MOUNT).glob("lost+found/*/file"))
+    assert len(cluster.curve("volume", "repair", "cut-off", "--last")["snapshots"]) == 2
+    remove_with_snapshots(cluster, node, "cut-off", volume)
+
+
+def test_each_run_has_one_snapshot_and_the_runs_have_an_end(cluster, node):
+    volume_id = with_a_file(node, "ever-cut")
+    with cluster.connect() as library:
+        number = library.volumes().get("ever-cut").volume_id
+
+        def begin(run):
+            header = {"request_id": f"ever-cut run {run:3}".encode()}
+            request = pb.BeginRepairRequest(volume_id=number, header=header)
+            volume = library.client.call("BeginRepair", request)
+            return repair_of(volume.labels, volume.uuid)
+
+        request_repair(cluster, "ever-cut")
+        first = begin(0)
+        request_repair(cluster, "ever-cut")
+        assert begin(0) == first
+        later = [begin(run + 1) for run in range(RUNS_MAX)]
+    assert [each.state for each in later] == ["running"] * (RUNS_MAX - 1) + ["failed"]
+    assert len(snapshots_of(cluster, "ever-cut")) == len(later[-1].snapshots) == RUNS_MAX
+    remove_with_snapshots(cluster, node, "ever-cut", volume_id)

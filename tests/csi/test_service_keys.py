@@ -22,6 +22,7 @@ from curve_py.client import Cluster
 from curve_py.client.agent import AgentClient
 from curve_py.client.core.calls import run
 from curve_py.client.events import operations as events
+from curve_py.proto import meta_pb2 as pb
 
 pytestmark = pytest.mark.long
 DATA = os.urandom(4096)
@@ -92,6 +93,23 @@ def test_a_claim_is_used_and_cloned(node):
         node.end_use(volume_id)
         node.delete(volume_id)
     assert not node.devices()
+
+
+def test_a_claim_and_a_share_are_repaired(shares, root, node):
+    ext4 = mount_capability()
+    volume_id = node.create("mended", ext4, 64 * MIB)
+    node.use(volume_id, ext4)
+    node.end_use(volume_id)
+    root.client.call("RequestRepair", pb.RequestRepairRequest(name="mended"))
+    node.use(volume_id, ext4)
+    handle = node.create("mended-share", mount_capability("", Mode.MULTI_NODE_MULTI_WRITER), MIB)
+    share = shares.served(shares.call("GetShare", volume_id=parse_share_handle(handle).volume_id))
+    for words in (("mended", "--last"), ("mended-share",)):
+        (snapshot,) = shares.curve("volume", "repair", *words)["snapshots"]
+        root.snapshots().delete(snapshot)
+    shares.delete(share)
+    node.end_use(volume_id)
+    node.delete(volume_id)
 
 
 def test_a_share_is_served(shares, node):

@@ -107,7 +107,7 @@ def test_the_life_of_a_share(running):
         running.read(updated, "hello", OTHER)
     running.say("share update data --address none")
 
-    # The repair of docs/guides/shares.md.
+    # Work on the device by hand, which leaves a file without a name.
     assert "is a share, which this node serves" in running.say("volume attach data", 1)
     device = running.curve("volume", "attach", "data", "--steal")["device"]["device"]
     assert "share_not_served" in running.say("health", 2)
@@ -116,12 +116,24 @@ def test_the_life_of_a_share(running):
     subprocess.run(["mount", device, target], check=True)
     try:
         assert (target / "export" / "hello").read_bytes() == b"text"
+        (orphan := target / "export" / "orphan").mkdir()
+        (orphan / "file").write_bytes(b"found")
+        inode = (orphan / "file").stat().st_ino
     finally:
         subprocess.run(["umount", target], check=True)
     subprocess.run(["xfs_repair", device], check=True, capture_output=True)
+    spoil = ["-c", "path /export/orphan", "-c", "write core.mode 0"]
+    subprocess.run(["xfs_db", "-x", *spoil, device], check=True, capture_output=True)
     running.say("volume detach data")
     eventually(lambda: running.curve("share", "show", "data")["share"]["settled"])
     assert running.read(created, "hello") == b"text"
+
+    said = running.say("volume repair data")
+    assert "moving to lost+found" in said
+    eventually(lambda: running.curve("share", "show", "data")["share"]["settled"])
+    (found,) = running.directory.glob("share-server/shares/*/volume/export/lost+found.*")
+    assert running.read(created, f"{found.name}/{inode}") == b"found"
+    running.say(re.search("`curve (snapshot delete .*)`", said)[1])
 
     assert running.curve("down")["stopped"][:2] == ["share-server", "agent"]
     assert not running.mounts()

@@ -49,11 +49,23 @@ def prepare_volume(paths: SharePaths, admitted: list[str], dead: list[str]) -> l
             draft.chmod(NEW_DIRECTORY_MODE)
             draft.rename(paths.export)
         _balance_reserve(paths)
+        _show_orphans(paths)
         for directory in (paths.recovery, paths.records, paths.old_records):
             directory.mkdir(0o700, exist_ok=True)
         _merge(paths.old_records, paths.records)
         _take_over_records(paths)
         return _drop_records(paths.records, admitted, dead)
+
+
+def _show_orphans(paths: SharePaths) -> None:
+    """Clients cannot reach the directory in which xfs_repair puts files that have lost their names.
+    Only root may read them, because the directories that protected them may be gone.
+    """
+    orphans = paths.volume / "lost+found"
+    with contextlib.suppress(OSError):  # usually there is none, and a full share starts without
+        if any(orphans.iterdir()):
+            orphans.chmod(0o700)
+            orphans.rename(paths.export / f"lost+found.{orphans.stat().st_ino}")
 
 
 def _take_over_records(paths: SharePaths) -> None:

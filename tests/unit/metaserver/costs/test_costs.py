@@ -108,6 +108,9 @@ async def volumes(rpc, rest, url):
     await rpc("ReportStall", epoch=held.epoch, **one)
     await rpc("ReportDevices", node_id="n")
     await rpc("SetVolumeContent", content=VOLUME_CONTENT_EXT4, **one)
+    for call in ("RequestRepair", "BeginRepair", "EndRepair"):
+        await rpc(call, **one)
+    await rest("DELETE /snapshots/{name}", (await rpc("ListSnapshots", **one)).snapshots[0].name)
     assert [v.name for v in (await rpc("ListVolumes", node_id="n")).volumes] == ["v"]
     await rpc("DetachVolume", attachment_id=held.id, **one)
     await rpc("UnpublishVolume", node_id="n", **one)

@@ -1,0 +1,91 @@
+"""Repairs a file system before it is mounted, if a user has asked for that.
+
+Invariants: the checker runs only on a device that nothing holds, and only after the leader has
+taken a snapshot for this run (metaserver/features/repairs). A run that is cut off leaves the
+request open, so the next staging runs the checker again before it mounts.
+Thread: the asyncio loop; one volume at a time (in_flight.py).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+from collections.abc import Iterator
+
+from csi_driver.failures import failed_precondition
+from csi_driver.mounter.client import Mounter, MountError
+from curve_py.proto import agent_pb2
+from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.repairs import RepairState, curve_command, repair_of, repair_remedy
+from curve_py.service.meta_client import AsyncMetaClient
+
+_log = logging.getLogger(__name__)
+_REPORT_SECONDS = 600.0  # without the report, the checker would have to run again
+
+
+class Repairs:
+    def __init__(self, client: AsyncMetaClient, mounter: Mounter) -> None:
+        self._client = client
+        self._mounter = mounter
+        self.running: set[int] = set()  # the ids of volumes
+
+    async def run_if_requested(
+        self, volume: pb.Volume, device: agent_pb2.Device, kind: str, *, is_full: bool
+    ) -> bool:
+        """Returns whether it has repaired. A repair that is refused changes nothing, so the staging
+        goes on. Raises CsiError, also if the checker has failed, and CurveError.
+        """
+        repair = repair_of(volume.labels, volume.uuid)
+        if repair is None or not repair.is_open:
+            return False
+        await self._mounter.check_unclaimed(device.device)
+        if is_full:
+            await self._end(
+                volume,
+                f"Pool '{volume.pool_name}' is full, and after a snapshot every block that the "
+                "checker changes needs new space. Delete volumes or snapshots, or add a "
+                "chunkserver.",
+            )
+            return False
+        self.running.add(volume.id)
+        try:
+            return await self._run(volume, device, kind)
+        finally:
+            self.running.discard(volume.id)
+
+    async def _run(self, volume: pb.Volume, device: agent_pb2.Device, kind: str) -> bool:
+        volume = await self._client.call("BeginRepair", pb.BeginRepairRequest(volume_id=volume.id))
+        repair = repair_of(volume.labels, volume.uuid)
+        if repair is None or repair.state is not RepairState.RUNNING:
+            return False
+        fields = {"volume": volume.name, "snapshot": repair.snapshots[-1]}
+        _log.warning("a repair begins", extra=fields)
+        outcome = await self._mounter.repair(device.device, kind)
+        fields |= {"error": outcome.failure, "output": outcome.output}
+        _log.warning("a repair has ended", extra=fields)
+        await self._end(volume, outcome.failure, outcome.output)
+        if outcome.failure:
+            command = curve_command(f"volume repair {volume.name} --last")
+            raise failed_precondition(
+                f"The repair of volume '{volume.name}' has failed: {outcome.failure} "
+                f"`{command}` shows the checker's output, and the way back."
+            )
+        return True
+
+    async def _end(self, volume: pb.Volume, failure: str, output: str = "") -> None:
+        request = pb.EndRepairRequest(volume_id=volume.id, failure=failure, output=output)
+        await self._client.call("EndRepair", request, _REPORT_SECONDS)
+
+
+@contextlib.contextmanager
+def naming_the_repair(volume: pb.Volume, *, reads_only: bool) -> Iterator[None]:
+    """Adds the remedy to the error of a damaged file system, which becomes an Event of the Pod."""
+    try:
+        yield
+    except MountError as error:
+        if error.kind != "damaged":
+            raise
+        remedy = repair_remedy(volume.name)
+        if reads_only:
+            remedy += " Then start one Pod that has write access to the volume, and no other."
+        raise MountError("damaged", f"{error.message} {remedy}") from None

@@ -1,0 +1,1 @@
+"""Repairs of file systems: the consent, the snapshot before the checker, and the result."""
