@@ -36,3 +36,10 @@ def chart_of(release: str) -> Chart | None:
 def by_place(on_hosts: str, on_kubernetes: str) -> str:
     """The remedy of an error, for the place where this process runs."""
     return on_kubernetes if own_release() else on_hosts
+
+
+def curve_command(words: str) -> str:
+    """As a user types it who has only kubectl, if this process runs in a Pod of the chart."""
+    if chart := chart_of(own_release()):
+        return f"kubectl -n {chart.namespace} exec service/{chart.name}-metaserver -- curve {words}"
+    return f"curve {words}"

@@ -20,11 +20,12 @@ from lightkube.resources.core_v1 import Node, Pod
 
 from csi_driver.operator.events import record_event
 from csi_driver.operator.workloads import Workloads
-from csi_driver.request.handle import parse_handle, parse_share_handle
+from csi_driver.request.handle import Handle, ShareHandle, parse_handle, parse_share_handle
 from curve_py import supervisor
-from curve_py.chart import chart_of, own_release
+from curve_py.chart import curve_command
 from curve_py.errors import CurveError
 from curve_py.proto.health_pb2 import DeviceTrouble, GetLostMountsRequest
+from curve_py.rules.repairs import repair_remedy
 from curve_py.service.meta_client import MetaClient
 
 OPT_OUT = "curve.storage/replace-pod"  # an annotation or a label of a Pod, with the value false
@@ -80,9 +81,7 @@ def next_round(pod: Pod, noted: str, now: float) -> tuple[int, str]:
 
 
 def _waiting(pod: Pod, due_at: int) -> str:
-    health = "curve health"
-    if chart := chart_of(own_release()):
-        health = f"kubectl -n {chart.namespace} exec service/{chart.name}-metaserver -- {health}"
+    health = curve_command("health")
     return (
         "Curve has recently replaced Pods of this workload, so it waits until "
         f"{time.strftime('%H:%M:%S', time.gmtime(due_at))} UTC. `{health}` shows a lasting cause, "
@@ -128,7 +127,9 @@ class LostPods:
         for pod in list(self._workloads.pods_on(node)):
             assert pod.metadata
             trouble = named.get(pod.metadata.uid or "")
-            if not trouble or pod.metadata.deletionTimestamp or not self._has(pod, trouble):
+            if not trouble or pod.metadata.deletionTimestamp:
+                continue
+            if (handle := self._handle_in(pod, trouble)) is None:
                 continue
             name = trouble.volume_name
             if trouble.kind == DeviceTrouble.KIND_LOST:
@@ -140,13 +141,15 @@ class LostPods:
             elif not (outcome := self._replace(node, pod)):
                 reason, outcome = "PodReplaced", "Curve has deleted this Pod, to get a new one."
             text = f"{fault} {trouble.reason} {outcome}"
+            if trouble.kind == DeviceTrouble.KIND_MOUNT_BROKEN and isinstance(handle, Handle):
+                text += f" If this recurs, the cause may be damage. {repair_remedy(name)}"
             record_event(self._api, pod, reason, text, is_warning=True)
 
-    def _has(self, pod: Pod, trouble: DeviceTrouble) -> bool:
+    def _handle_in(self, pod: Pod, trouble: DeviceTrouble) -> Handle | ShareHandle | None:
         assert pod.spec
         texts = (self._workloads.handle_of(pod, volume) for volume in pod.spec.volumes or ())
         handles = (parse_handle(text) or parse_share_handle(text) for text in texts)
-        return trouble.volume_id in (each.volume_id for each in handles if each)
+        return next((h for h in handles if h and h.volume_id == trouble.volume_id), None)
 
     def _replace(self, node: str, pod: Pod) -> str:
         """Returns why it has not."""

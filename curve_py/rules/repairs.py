@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from enum import StrEnum
 
-from curve_py.chart import chart_of, own_release
+from curve_py.chart import curve_command
 from curve_py.types import REPAIR_LABEL
 
 REQUEST_MINUTES = 15  # the kubelet repeats a failed mount at least every two minutes
@@ -69,13 +69,6 @@ def repair_of(labels: Mapping[str, str], volume_uuid: str) -> Repair | None:
     except (ValueError, TypeError, KeyError, OverflowError, RecursionError):
         return None
     return repair if repair.volume_uuid == volume_uuid else None
-
-
-def curve_command(words: str) -> str:
-    """As a user types it who has only kubectl, if this process runs in a Pod of the chart."""
-    if chart := chart_of(own_release()):
-        return f"kubectl -n {chart.namespace} exec service/{chart.name}-metaserver -- curve {words}"
-    return f"curve {words}"
 
 
 def repair_remedy(volume_name: str) -> str:

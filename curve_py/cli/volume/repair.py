@@ -8,13 +8,14 @@ from typing import Annotated
 import typer
 
 from curve_py import clock
+from curve_py.chart import curve_command
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
 from curve_py.client import Cluster
 from curve_py.errors import ConflictError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.repairs import REQUEST_MINUTES, Repair, RepairState, curve_command, repair_of
+from curve_py.rules.repairs import REQUEST_MINUTES, Repair, RepairState, repair_of
 
 _POLL_SECONDS = 0.5
 _ANSWER_SECONDS = 600.0  # the repair goes on while the metaservers are away

@@ -101,4 +101,6 @@ def test_a_pod_that_must_wait_is_told_so_and_replaced_later(handle, kind, reason
     assert "until 08:01:00 UTC" in waiting.message
     assert "`kubectl -n storage exec service/ada-metaserver -- curve health`" in waiting.message
     assert "`kubectl -n shop delete pod db-0`" in waiting.message
+    may_be_damaged = reason == "MountBroken" and isinstance(handle, Handle)
+    assert ("curve volume repair" in waiting.message) == may_be_damaged
     assert (event_at(NOW + 60, NOW + 1).reason, workloads.delete.call_count) == ("PodReplaced", 2)
