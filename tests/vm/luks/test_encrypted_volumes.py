@@ -211,6 +211,27 @@ def test_volumes_outlive_the_driver_the_agent_and_a_fence(bed, node):
         volume.delete()
 
 
+@pytest.mark.parametrize("transport", ["agent", "nvme-tcp"])
+def test_a_new_pod_can_write_while_an_old_one_keeps_a_stopped_file_system(bed, node, transport):
+    """Before Linux 6.15, the mount table does not show that an ext4 has stopped."""
+    volume = claim(bed, f"stopped-{transport}", "ext4", transport=transport)
+    volume.mount()
+    old, new = volume.path, f"{volume.path}-next"
+    write(node, f"{old}/file")
+    node.shell(f"sync -f {old}; xfs_io -x -c shutdown {old}")
+    volume.wait_for_condition("has shut down")
+    volume.path = new
+    volume.mount()
+    verify(node, f"{new}/file")
+    write(node, f"{new}/next")
+    volume.wait_for_condition("in order")
+    volume.path = old
+    assert volume.stats().volume_condition.abnormal
+    node.csi.call("NodeUnpublishVolume", volume_id=volume.id, target_path=old)
+    volume.path = new
+    volume.delete()
+
+
 def test_the_decrypted_device_has_the_sectors_of_its_volume(bed, node):
     curve(bed, node, "create small-sectors 32MiB --encrypted --sector-size 512")
     path = curve(bed, node, f"attach small-sectors --key-file {KEY}").strip()

@@ -124,3 +124,21 @@ def test_a_full_share_is_taken_over_and_emptied(bed, nodes, directory):
     written, error = limited.call(workloads.fill, DATA / "file", 32 * MIB)
     assert error in FULL, "the new server does not enforce sizes"
     assert 2 * MIB <= written <= 4 * MIB
+
+
+def test_a_stale_mount_is_abnormal_and_the_next_pod_gets_a_new_one(bed, nodes, directory):
+    replaced = directory("replaced", 8 * MIB)
+    old, other = replaced.start_pod(nodes[1]), directory("other", 8 * MIB).start_pod(nodes[0])
+    other.node.mount(bed.share(directory.share))
+    other.node.shell("rmdir /mnt/replaced && mkdir -m 1777 /mnt/replaced && umount /mnt")
+    fields = {"volume_id": replaced.id, "volume_path": str(replaced.target(old))}
+
+    def is_stale():
+        answer = old.node.csi.call("NodeGetVolumeStats", **fields)
+        return "stale" in answer.volume_condition.message
+
+    eventually_in_guest(is_stale, "the condition", pause_seconds=5)
+    new = replaced.start_pod(nodes[1])
+    new.call(Path.write_text, DATA / "file", "content")
+    assert replaced.usage(new)
+    assert is_stale()
