@@ -238,5 +238,6 @@ def pool_full_error(pool: str, volume: str) -> NoSpaceError:
     return NoSpaceError(
         f"Pool '{pool}' is full, so volume '{volume}' cannot store more data.",
         "Delete volumes or snapshots, add a chunkserver, or run "
-        f"`curve volume headroom {volume}` and then delete files in the volume and run fstrim.",
+        f"`curve volume headroom {volume}` and then delete files in the volume. "
+        "Outside Kubernetes, run fstrim afterwards.",
     )

@@ -222,6 +222,7 @@ class Mounter:
     grow = remote(commands.grow)
     grow_unmounted = remote(commands.grow_unmounted, CHECK_SECONDS)
     may_grow_ext4 = remote(commands.may_grow_ext4)
+    keeps_free_space = remote(commands.keeps_free_space)
     trim = remote(commands.trim)
     trim_step = remote(commands.trim_step)
     usage = remote(commands.usage, _LOOK_SECONDS)

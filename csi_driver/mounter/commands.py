@@ -37,6 +37,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 _MNT_DETACH, _UMOUNT_NOFOLLOW = 2, 8
 _OPEN_TREE, _OPEN_TREE_CLONE, _AT_FDCWD = 428, 1, -100
 _BOUND_ATTRIBUTE = "trusted.curve.bound"
+_DISCARD_ATTRIBUTE = "trusted.curve.discard"
 _EDGE_BYTES = 1 << 20
 _TRIM_BYTES = 4 << 30
 _TRIM_SECONDS = 60.0  # of one part; the volume is held meanwhile
@@ -187,6 +188,7 @@ def mount(
     source: str, target: str, kind: str, options: list[str], seconds: float = LONG_SECONDS - 5
 ) -> None:
     """Raises CommandError "damaged", or "refused" for options that the kernel does not take."""
+    _note(target, _DISCARD_ATTRIBUTE, mount_options.discard_choice(options).encode())
     chosen = ["-o", ",".join(options)] if options else []
     try:
         run(["mount", "-t", kind, *chosen, source, target], seconds)
@@ -213,8 +215,7 @@ def _why_not_mounted(source: str, kind: str, flags: list[str], error: CommandErr
 
 def bind(source: str, target: str, read_only: bool, seconds: float = QUICK_SECONDS / 2 - 1) -> None:
     """Notes `read_only` on the target first, for `bound_read_only`."""
-    with contextlib.suppress(OSError):  # the node's file system may have no extended attributes
-        os.setxattr(target, _BOUND_ATTRIBUTE, b"ro" if read_only else b"rw", follow_symlinks=False)
+    _note(target, _BOUND_ATTRIBUTE, b"ro" if read_only else b"rw")
     run(["mount", "--bind", source, target], seconds)
     if read_only:
         try:
@@ -230,6 +231,22 @@ def bound_read_only(target: str) -> bool | None:
     The mount table cannot tell. A bind mount is made read-only in a second step, which a killed
     driver may have missed, and which does not propagate to other mount namespaces.
     """
+    note = _noted(target, _BOUND_ATTRIBUTE)
+    return None if note is None else note == b"ro"
+
+
+def keeps_free_space(target: str) -> bool:
+    """Whether `mount` was given `nodiscard` at `target`. The mount table does not show that."""
+    return _noted(target, _DISCARD_ATTRIBUTE) == b"nodiscard"
+
+
+def _note(target: str, attribute: str, value: bytes) -> None:
+    """Before something is mounted on `target`."""
+    with contextlib.suppress(OSError):  # the node's file system may have no extended attributes
+        os.setxattr(target, attribute, value, follow_symlinks=False)
+
+
+def _noted(target: str, attribute: str) -> bytes | None:
     directory, name = os.path.split(target)
     # A copy of the directory's mount, without the mounts on it, shows what the target covers.
     copy = _libc.syscall(
@@ -238,8 +255,7 @@ def bound_read_only(target: str) -> bool | None:
     if copy < 0:
         return None
     try:
-        covered = f"/proc/self/fd/{copy}/{name}"
-        return os.getxattr(covered, _BOUND_ATTRIBUTE, follow_symlinks=False) == b"ro"
+        return os.getxattr(f"/proc/self/fd/{copy}/{name}", attribute, follow_symlinks=False)
     except OSError:
         return None
     finally:

@@ -1,4 +1,4 @@
-"""Finds out which option made a mount fail, and keeps the options' values out of messages.
+"""Adds default options, finds out which option made a mount fail, and keeps values out of messages.
 
 mount(8) reports a refused option in the same words as a bad superblock. The kernel's mount API
 (fsopen, fsconfig) takes options one at a time, and can open a file system without attaching it
@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import errno
 import re
+from collections.abc import Sequence
 
 from csi_driver.mounter.mount_api import configured
 
@@ -25,6 +26,17 @@ _OF_THE_PROGRAM = re.compile(
 def split_options(flags: list[str]) -> list[str]:
     """One option each; a flag may hold several."""
     return [option for flag in flags for option in _OPTION.findall(flag)]
+
+
+def with_discard(flags: Sequence[str]) -> list[str]:
+    """Deleted files return their space to the pool, unless the flags say otherwise."""
+    return [*flags] if discard_choice(flags) else ["discard", *flags]
+
+
+def discard_choice(flags: Sequence[str]) -> str:
+    """`discard` or `nodiscard`, whichever comes last; empty if the flags have neither."""
+    named = (each for each in reversed(split_options([*flags])) if each in ("discard", "nodiscard"))
+    return next(named, "")
 
 
 def name_of(option: str) -> str:

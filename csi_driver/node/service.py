@@ -30,6 +30,7 @@ from csi_driver.node.shares.mounts import owner_of
 from csi_driver.node.shares.service import ShareNode
 from csi_driver.node.staging import Staging
 from csi_driver.node.targets import check_only_target, confirm_target
+from csi_driver.node.trimming import trim_before_unmount
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.proto.csi_pb2_grpc import NodeServicer
 from csi_driver.request.capabilities import Access, parse_access
@@ -116,6 +117,7 @@ class Node(NodeServicer):
         handle = parse_handle(request.volume_id)
         if handle is not None:
             async with self._in_flight.holding(str(handle), "unmounting"):
+                await trim_before_unmount(self._devices, self._mounter, handle, path)
                 await self._staging.unstage(handle, path)
         elif share := parse_share_handle(request.volume_id):
             async with self._in_flight.holding(str(share), "unmounting"):

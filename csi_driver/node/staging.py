@@ -26,6 +26,7 @@ from csi_driver.failures import (
     not_found,
 )
 from csi_driver.mounter.client import Mounter, MountError
+from csi_driver.mounter.mount_options import with_discard
 from csi_driver.node.devices import Devices, Owner, number_of
 from csi_driver.node.full_pool import naming_a_full_pool, open_headroom
 from csi_driver.node.growth import Growth
@@ -144,6 +145,8 @@ class Staging:
         options = [*access.mount_flags, *_OPTIONS[access.file_system]]
         if reads_only:  # with its journal, or files that were synced could be missing
             options.append("ro")
+        else:
+            options = with_discard(options)
         async with naming_a_full_pool(self._client, volume.id):
             with naming_the_repair(volume, reads_only=reads_only):
                 await self._prepare(volume, device, access.file_system, reads_only, on_headroom)

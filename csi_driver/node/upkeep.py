@@ -1,14 +1,13 @@
 """What is done to volumes without anybody asking: growing and trimming, and an end to what is lost.
 
 Owns: the look at all mounted volumes of the node every so often. A volume whose maker has opted in
-(autoGrow..., trimInterval: parameters.py) grows by a step when its file system is fuller than its
-threshold, up to its limit; its free space is given back at its interval. Who is close to its
-threshold, or has grown lately, is looked at more often. A lost device that nobody will unstage is
-detached. A growth that waits for space is tried again. Invariants: each volume has tasks of its
-own, so that none waits for another's; never beside another call for a volume (in_flight.py): what
-is busy has its turn later, and a trim, which may take long, gives the volume back after each slice;
-nothing here is needed for correctness, so failures are logged and tried again. Thread: the asyncio
-loop.
+(autoGrow...: parameters.py) grows by a step when its file system is fuller than its threshold, up
+to its limit. Who is close to its threshold, or has grown lately, is looked at more often. Every
+writable mount goes to trimming.py. A lost device that nobody will unstage is detached. A growth
+that waits for space is tried again. Invariants: each volume has tasks of its own, so that none
+waits for another's; never beside another call for a volume (in_flight.py): what is busy has its
+turn later; nothing here is needed for correctness, so failures are logged and tried again. Thread:
+the asyncio loop.
 """
 
 from __future__ import annotations
@@ -17,7 +16,6 @@ import asyncio
 import contextlib
 import logging
 import math
-import random
 import time
 from collections.abc import Coroutine
 from dataclasses import dataclass, replace
@@ -30,13 +28,9 @@ from csi_driver.in_flight import InFlight
 from csi_driver.mounter.client import Mounter
 from csi_driver.node.devices import Devices, number_of
 from csi_driver.node.growth import Growth
+from csi_driver.node.trimming import TRIMMED, Trimming
 from csi_driver.request.handle import Handle, Transport
-from csi_driver.request.parameters import (
-    AutoGrow,
-    parse_auto_grow,
-    parse_interval,
-    wanted_read_ahead,
-)
+from csi_driver.request.parameters import AutoGrow, parse_auto_grow, wanted_read_ahead
 from csi_driver.request.volume_request import context_of
 from curve_py import supervisor
 from curve_py.errors import ConflictError, CurveError, NotFoundError
@@ -52,15 +46,11 @@ _log = logging.getLogger(__name__)
 _QUICK_SECONDS = 1.0  # between two looks at a volume that may be full soon
 _NEAR_PERCENT = 10  # so close to its threshold
 _LATELY_SECONDS = 60.0
-_TURN_SECONDS = 0.2
 _FORMATTED = (pb.VOLUME_CONTENT_EXT4, pb.VOLUME_CONTENT_XFS)
 _LOG_BYTES = 128 << 20  # statfs counts neither the log, nor some percent for inode tables
 
 _GROWN = MetricSpec("curve_csi_volumes_grown", "counter", "Times that a volume grew automatically.")
-_TRIMMED = MetricSpec(
-    "curve_csi_trimmed_bytes", "counter", "Bytes that periodic trimming returned to the pool."
-)
-METRICS = (_GROWN, _TRIMMED)
+METRICS = (_GROWN, TRIMMED)
 
 
 @dataclass(slots=True)
@@ -68,11 +58,8 @@ class _Care:
     """What one volume wants, which never changes, and what was done."""
 
     auto_grow: AutoGrow | None
-    trim_interval_seconds: int
     look_at: float = 0.0  # monotonic seconds, as the others
     grown_at: float = -math.inf
-    trimmed_at: float = 0.0
-    trim_from_bytes: int = 0  # where the last trim had to end
     filled_bytes: int = 0  # size of the device that the file system is known to fill
     may_be_short: bool = False  # its growth may have been postponed before this process began
     retry_at: float = 0.0  # of a postponed growth
@@ -103,9 +90,8 @@ class Upkeep:
         self._trims: dict[int, asyncio.Task[None]] = {}
         self._read_aheads: dict[int, int | None] = {}  # that NVMe volumes ask for
         self._tuning: dict[int, asyncio.Task[None]] = {}
-        self._one_trim = asyncio.Semaphore()  # at a time, of all volumes
+        self._trimming = Trimming(client, devices, mounter, in_flight, seconds, registry)
         self._grown = Counter(_GROWN.name, _GROWN.help, registry=registry)
-        self._trimmed = Counter(_TRIMMED.name, _TRIMMED.help, registry=registry)
 
     async def run(self) -> None:
         try:
@@ -140,6 +126,7 @@ class Upkeep:
         self._tending, self._trims = _running(self._tending), _running(self._trims)
         self._read_aheads = {n: size for n, size in self._read_aheads.items() if n in held}
         self._tuning = _running(self._tuning)
+        self._trimming.keep_only(held)
         now = time.monotonic()
         for device in devices:
             if device.state == agent_pb2.DEVICE_STATE_LOST:
@@ -150,13 +137,14 @@ class Upkeep:
                 continue
             if self._devices.handle_of(device).transport is Transport.NVME_TCP:
                 self._start(self._tuning, device, self._keep_read_ahead(device))
-            care = self._cares.get(device.volume_id)
-            serving = device.state == agent_pb2.DEVICE_STATE_SERVING
-            is_due = care is None or care.look_at <= now or self._is_retry_due(device, care)
-            if not serving or device.read_only or not is_due:
-                continue
             mount = writable.get(number_of(device))
-            if mount is not None and await self._devices.mounted([mount], device):
+            if mount is None or device.read_only or device.state != agent_pb2.DEVICE_STATE_SERVING:
+                continue
+            if not (device.lost_reason or mount.has_shut_down):  # a trim would hang, or fail
+                self._start(self._trims, device, self._trimming.tend(device, mount))
+            care = self._cares.get(device.volume_id)
+            is_due = care is None or care.look_at <= now or self._is_retry_due(device, care)
+            if is_due and await self._devices.mounted([mount], device):
                 self._start(self._tending, device, self._tend(device, mount))
 
     def _start(
@@ -186,12 +174,8 @@ class Upkeep:
             volume = await self._client.call(
                 "GetVolume", pb.GetVolumeRequest(volume_id=handle.volume_id)
             )
-            context = context_of(volume)
-            interval = parse_interval("trimInterval", context.get("trimInterval", "0s"))
-            care = _Care(parse_auto_grow(context), interval)
+            care = _Care(parse_auto_grow(context_of(volume)))
             care.may_be_short = volume.content in _FORMATTED and bool(volume.publications)
-            # Not all volumes at once, also when the driver has just been started.
-            care.trimmed_at = time.monotonic() - interval * random.random()
             self._cares[handle.volume_id] = care
         return care
 
@@ -199,9 +183,6 @@ class Upkeep:
         handle = self._devices.handle_of(device)
         care = await self._care(handle)
         care.look_at = time.monotonic() + self._quick_seconds  # when it is busy, or fails
-        due = care.trimmed_at + care.trim_interval_seconds
-        if care.trim_interval_seconds and time.monotonic() >= due:
-            self._start(self._trims, device, self._trim(handle, mount, care))
         await self._catch_up(handle, device, mount, care)
         is_near = False
         rule, size = care.auto_grow, device.size_bytes
@@ -214,8 +195,8 @@ class Upkeep:
         now = time.monotonic()
         lately = now - care.grown_at < _LATELY_SECONDS
         care.look_at = now + (self._quick_seconds if is_near or lately else self._seconds)
-        if rule is None:  # nothing is to be done before its next trim
-            care.look_at = max(care.look_at, due if care.trim_interval_seconds else math.inf)
+        if rule is None:
+            care.look_at = math.inf
 
     async def _keep_read_ahead(self, device: agent_pb2.Device) -> None:
         """The kernel may reset it whenever it scans the namespace: after growth or a reconnect."""
@@ -254,34 +235,6 @@ class Upkeep:
             return False
         node_id = await self._devices.node_id()
         return any(publication.node_id == node_id for publication in volume.publications)
-
-    # --- Trimming -------------------------------------------------------------------------------
-
-    async def _trim(self, handle: Handle, mount: Mount, care: _Care) -> None:
-        """From where the last one had to end, slice by slice."""
-        async with self._one_trim:
-            care.trimmed_at = time.monotonic()
-            step = await self._mounter.trim_step(mount.target, mount.file_system)
-            total = (await self._mounter.usage(mount.target))["total_bytes"]
-            trimmed = 0
-            while True:
-                offset = care.trim_from_bytes if care.trim_from_bytes < total else 0
-                is_last = offset + step >= total
-                await self._in_flight.released(str(handle))
-                began = time.monotonic()
-                with self._in_flight.tending(str(handle)):
-                    if mount not in await self._mounter.mounts(mount.target):
-                        return
-                    trimmed += await self._mounter.trim(
-                        mount.target, offset, None if is_last else step
-                    )
-                care.trim_from_bytes = 0 if is_last else offset + step
-                if is_last:
-                    break
-                # A series of calls, as for a new Pod, does not wait for a slice at each step.
-                await asyncio.sleep(max(_TURN_SECONDS, time.monotonic() - began))
-        self._trimmed.inc(trimmed)
-        _log.info("trimmed", extra={"volume": str(handle), "bytes": trimmed})
 
     # --- Growing --------------------------------------------------------------------------------
 

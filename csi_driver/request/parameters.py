@@ -168,8 +168,8 @@ MEANINGS = {
     "autoGrowThreshold": "A mounted file system grows when it is this many percent full. Default: "
     "`80`.",
     "autoGrowStep": "How much it grows: a size, or a share of the volume. Default: `20%`.",
-    "trimInterval": "How often a mounted file system returns its free space to the pool, such as "
-    "`12h`. Default: never.",
+    "trimInterval": "How often a file system with the mount option `nodiscard` is "
+    "[trimmed](#deleted-files), such as `12h`. Default: never.",
     "readAhead": "How far the kernel [reads ahead](../guides/volumes.md#read-ahead), such as "
     "`4Mi`. Default: the agent's setting, or the kernel's 128 KiB.",
     "transport": "`agent` (default): the node agent serves the device. `nvme-tcp`: the node's "

@@ -98,7 +98,7 @@ def write_until_refused(path: Path) -> None:
 
 
 def delete_and_wait(path: Path) -> None:
-    """XFS frees the blocks of a deleted file in the background, and fstrim finds only free ones."""
+    """XFS frees the blocks of a deleted file in the background, and discards only free ones."""
     wanted = shutil.disk_usage(path.parent).free + path.stat().st_blocks * 512 * 9 // 10
     path.unlink()
     eventually(lambda: shutil.disk_usage(path.parent).free >= wanted, "the file's blocks are free")
@@ -135,7 +135,7 @@ def test_an_xfs_that_filled_the_pool_can_be_mounted_and_emptied(
     assert small.curve("volume", "headroom", "greedy")["usable_bytes"] > 0
     target = node.use(volume, xfs)
     delete_and_wait(target / "first")
-    node.shell(f"cd {target} && sync -f . && fstrim .")
+    node.shell(f"sync -f {target}")
     eventually(lambda: "pool_full" not in health_codes(small), "the pool has space again")
     with (target / "third").open("wb") as file:
         file.write(b"t" * 64 * MIB)

@@ -1,4 +1,4 @@
-"""Volumes in use on one node: refusals, access modes, resizing; growing and trimming by itself."""
+"""Volumes in use on one node: refusals, access modes, resizing; growing by itself."""
 
 from __future__ import annotations
 
@@ -350,21 +350,6 @@ def test_the_class_sets_the_read_ahead(node: CsiNode) -> None:
     volume = node.create("ahead", MOUNT, 64 * MIB, readAhead="2Mi")
     target = node.use(volume, MOUNT)
     node.shell(f"test $(blockdev --getra $(findmnt -no SOURCE {target})) = 4096")
-    node.end_use(volume)
-    node.delete(volume)
-
-
-def test_what_was_deleted_is_given_back(node: CsiNode) -> None:
-    volume = node.create("trimmed", MOUNT, trimInterval="1s")
-    target = node.use(volume, MOUNT)
-    (target / "file").write_bytes(os.urandom(64 * MIB))
-    node.shell(f"sync -f {target}")
-    (target / "file").unlink()
-
-    def is_trimmed() -> bool:
-        return '"message": "trimmed"' in node.log("csi")
-
-    eventually(is_trimmed)
     node.end_use(volume)
     node.delete(volume)
 

@@ -303,7 +303,8 @@ def test_an_alert_says_what_happened_and_what_to_do(check):
         "exp_labels": {"job": "curve", "pool": "p", "severity": "warning"},
         "exp_annotations": {
             "summary": "A store of pool p is nearly full.",
-            "remedy": "Add a chunkserver, delete volumes, or delete files and run fstrim.",
+            "remedy": "Add a chunkserver, or delete volumes or files "
+            "(outside Kubernetes, then run fstrim).",
         },
     }
     test = {"alertname": "CurvePoolNearlyFull", "eval_time": "5m", "exp_alerts": [expected]}

@@ -33,7 +33,8 @@ def run(
 ) -> None:
     """Let a volume use a full pool's reserve, so that you can delete files.
 
-    Stop the program that filled the volume first. Then mount it, delete files and run fstrim.
+    Stop the program that filled the volume first. Then mount it and delete files. Outside
+    Kubernetes, run fstrim afterwards.
     """
     check_one_of(**{"for": duration, "minutes": minutes is not None})
     if minutes is None:
@@ -51,7 +52,7 @@ def run(
             data,
             f"For {minutes} minutes, volume '{name}' may use {format_size(found.usable_bytes)} "
             f"of the headroom of pool '{found.pool}' on each store.",
-            "Mount it, delete files and run fstrim.",
+            "Mount it and delete files. Outside Kubernetes, run fstrim afterwards.",
         )
     elif found.unreachable:
         raise UnavailableError("The headroom could not be opened.", "See: curve health")

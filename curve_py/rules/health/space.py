@@ -68,7 +68,8 @@ def more_capacity(survey: Survey) -> RemedyStep:
 
 
 def _more_space(subject: str, grow: RemedyStep) -> list[Advice]:
-    delete = step(Action.DELETE_DATA, "(volumes, snapshots, or files followed by fstrim)", subject)
+    what = "(volumes, snapshots or files; outside Kubernetes, files need fstrim)"
+    delete = step(Action.DELETE_DATA, what, subject)
     return [do(grow), if_decided("some data is not needed", delete)]
 
 

@@ -427,7 +427,7 @@ seccomp:
 
 # The StorageClasses to create. Each has `name`, `default`, `fsType`, `reclaimPolicy` and
 # `parameters` (docs/reference/csi.md#storageclass-parameters). A new class without parameters gets
-# `trimInterval: 24h`, so that deleted files return their space.
+# `trimInterval: 24h`, which only `nodiscard` mounts use.
 storageClasses:
   - name: curve
     default: false

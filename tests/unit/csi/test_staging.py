@@ -195,7 +195,7 @@ async def test_a_new_volume_is_marked_between_mkfs_and_its_first_mount(world: St
         "check xfs",
         "allocate log of xfs",
         "mark xfs",
-        "mount xfs nouuid",
+        "mount xfs discard,nouuid",
         "grow xfs",
     ]
 
@@ -225,7 +225,7 @@ async def test_mkfs_only_on_what_is_known_to_be_new_and_found_empty() -> None:
             assert made or on_disk == "ext4"
             if not read_only:
                 assert world.content == IS_EXT4
-                order = [world.done.index(step) for step in ("check ext4", "mount ext4")]
+                order = [world.done.index(step) for step in ("check ext4", "mount ext4 discard")]
                 assert order == sorted(order)
 
 
@@ -338,7 +338,7 @@ async def test_mounted_read_only_by_a_flag(world: StandIns) -> None:
     for _ in range(2):
         await stage(world, access)
     assert [step for step in world.done if step.startswith(("mount", "grow"))] == [
-        "mount xfs noatime,ro,nouuid"
+        "mount xfs discard,noatime,ro,nouuid"
     ]
 
 
@@ -374,7 +374,7 @@ async def test_a_dead_mount_is_taken_away_and_made_again(world: StandIns) -> Non
         world.done.clear()
         await stage(world, EXT4)
         assert world.done.count("unmount lazily") == len(mounted)
-        assert world.done[-2:] == ["mount ext4", "grow ext4"]
+        assert world.done[-2:] == ["mount ext4 discard", "grow ext4"]
         assert len(world.mounts_) == 1
 
 
@@ -405,7 +405,7 @@ async def test_it_grows_before_it_is_mounted_and_is_used_also_if_it_does_not() -
             "check ext4",
             "grow unmounted",
             *check,
-            "mount ext4",
+            "mount ext4 discard",
             "grow ext4",
         ]
 
@@ -413,7 +413,7 @@ async def test_it_grows_before_it_is_mounted_and_is_used_also_if_it_does_not() -
 async def test_xfs_and_readers_have_their_options(world: StandIns) -> None:
     world.content, world.found = IS_XFS, "xfs"
     await stage(world, XFS)
-    assert "mount xfs nouuid" in world.done
+    assert "mount xfs discard,nouuid" in world.done
     for kind, options in (("xfs", "nouuid,ro"), ("ext4", "ro")):
         reader = StandIns()
         reader.content, reader.found = UNKNOWN, kind

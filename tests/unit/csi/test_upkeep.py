@@ -6,6 +6,8 @@ import asyncio
 import contextlib
 import json
 import math
+from dataclasses import replace
+from itertools import accumulate
 from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock
@@ -42,6 +44,7 @@ class StandIns:
         self.let = asyncio.Semaphore(0)
         self.trim_fails = False
         self.looked = 0
+        self.nodiscard = {"/staging/2"}
         self.lost: set[int] = set()
         self.published = True
         self.detached: list[tuple[int, bool]] = []
@@ -53,7 +56,7 @@ class StandIns:
     async def call(self, method: str, request: Any) -> Any:
         if method == "ResizeVolume":
             self.sizes[request.volume_id] = request.size_bytes
-        labels = {"autoGrowLimit": "40GiB"} if request.volume_id == 2 else {"trimInterval": "1s"}
+        labels = {"autoGrowLimit": "40GiB"} if request.volume_id == 2 else {}
         labels = {LABEL_REQUEST: json.dumps({"parameters": labels})}
         publications = [pb.Publication(node_id="n1")] if self.published else []
         return pb.Volume(id=request.volume_id, labels=labels, publications=publications)
@@ -107,6 +110,9 @@ class StandIns:
     async def grow(self, _device: str, _kind: str, _target: str) -> None:
         pass
 
+    async def keeps_free_space(self, target: str) -> bool:
+        return target in self.nodiscard
+
     async def trim_step(self, _target: str, _kind: str) -> int:
         return 4 * GIB
 
@@ -131,9 +137,11 @@ def in_flight() -> InFlight:
 
 @pytest.fixture
 def upkeep(world: StandIns, in_flight: InFlight, monkeypatch: pytest.MonkeyPatch) -> Upkeep:
-    monkeypatch.setattr("random.random", lambda: 1.0)  # the first trim is due at once
-    devices = Devices(world, world)  # type: ignore[arg-type]
-    return Upkeep(world, devices, world, Growth(world, world), in_flight, 10.0, CollectorRegistry())  # type: ignore[arg-type]
+    monkeypatch.setattr("csi_driver.node.trimming._QUICK_SLICE_SECONDS", 0)
+    devices, growth = Devices(world, world), Growth(world, world)  # type: ignore[arg-type]
+    upkeep = Upkeep(world, devices, world, growth, in_flight, 10.0, CollectorRegistry())  # type: ignore[arg-type]
+    upkeep._trimming._seconds = 0  # the first trim is due at once
+    return upkeep
 
 
 async def test_a_trim_holds_up_no_other_volume_and_a_call_for_one_slice(
@@ -255,7 +263,7 @@ async def test_a_trim_goes_on_where_it_had_to_end(world: StandIns, upkeep: Upkee
     world.let.release()
     await eventually_async(lambda: not upkeep.tasks())
     world.trim_fails = False
-    upkeep._cares[1].look_at = upkeep._cares[1].trimmed_at = 0.0
+    upkeep._trimming._watched[1].trim_at = 0.0
     await upkeep.look()
     for _ in range(2):
         world.let.release()
@@ -325,15 +333,13 @@ async def test_what_has_ended_is_not_kept(world: StandIns, upkeep: Upkeep) -> No
     for _ in range(3):
         world.let.release()
     await eventually_async(lambda: len(world.trims) == 3 and not upkeep.tasks())
-    for care in upkeep._cares.values():
-        care.look_at = math.inf
+    world.list = AsyncMock(return_value=agent_pb2.ListDevicesResponse())
     await upkeep.look()
-    assert (upkeep._tending, upkeep._trims) == ({}, {})
+    assert (upkeep._tending, upkeep._trims, upkeep._trimming._watched) == ({}, {}, {})
 
 
 @pytest.mark.parametrize(
-    ("parameters", "visits"),
-    [({}, [1, 1, 1]), ({"trimInterval": "1h"}, [1, 1, 2]), ({"autoGrowLimit": "40GiB"}, [1, 2, 3])],
+    ("parameters", "visits"), [({}, [1, 1, 1]), ({"autoGrowLimit": "40GiB"}, [1, 2, 3])]
 )
 async def test_a_volume_is_visited_only_when_it_may_need_something(
     world, upkeep, monkeypatch, parameters, visits
@@ -341,15 +347,73 @@ async def test_a_volume_is_visited_only_when_it_may_need_something(
     labels = {LABEL_REQUEST: json.dumps({"parameters": parameters})}
     world.call = AsyncMock(return_value=pb.Volume(labels=labels))
     world.backing_file = AsyncMock(wraps=world.backing_file)
-    world.trim_step, world.let = AsyncMock(return_value=10 * GIB), asyncio.Semaphore()
+    world.nodiscard = {"/staging/1"}
     del world.mounts_[1]  # the second is a raw block volume
-    monkeypatch.setattr("random.random", lambda: 0.0)
     monkeypatch.setattr("csi_driver.node.upkeep.time", SimpleNamespace(monotonic=lambda: now))
     for now, expected in zip((1, 60, 3700), visits, strict=True):
         await upkeep.look()
         await eventually_async(lambda: not upkeep.tasks())
         assert world.backing_file.await_count == expected, now
-    assert len(world.trims) == ("trimInterval" in parameters)
+
+
+@pytest.mark.parametrize(
+    ("case", "trims"),
+    [
+        ("discard", [0, 1, 1, 1, 1]),
+        ("earlier driver", [0, 1, 2, 3, 4]),
+        ("earlier driver, slow", [0, 1, 2, 2, 3]),
+        ("nodiscard", [0, 0, 0, 0, 0]),
+        ("nodiscard, hourly", [0, 0, 0, 0, 1]),
+        ("discard, loading", [0, 0, 0, 0, 1]),
+        ("discard, mounted anew", [0, 1, 1, 2, 2]),
+        ("shutdown", [0, 0, 0, 0, 0]),
+        ("ro", [0, 0, 0, 0, 0]),
+    ],
+)
+async def test_when_a_mount_is_trimmed(world, upkeep, monkeypatch, case, trims) -> None:
+    async def trim(*_: Any) -> int:
+        clock.now += 10 if "slow" in case else 0
+        return 0
+
+    clock, words = SimpleNamespace(now=0, monotonic=lambda: clock.now), tuple(case.split(", "))
+    monkeypatch.setattr("csi_driver.node.trimming.time", clock)
+    monkeypatch.setattr("random.random", lambda: 0.0)
+    parameters = {"trimInterval": "1h"} if "hourly" in words else {}
+    volume = pb.Volume(labels={LABEL_REQUEST: json.dumps({"parameters": parameters})})
+    world.call, world.trim = AsyncMock(return_value=volume), AsyncMock(side_effect=trim)
+    world.sizes[1], world.nodiscard = GIB, {"/staging/1"} if "nodiscard" in words else set()
+    upkeep._trimming._seconds, first = 10, world.mounts_[0]
+    for now, expected in zip((0, 10, 40, 90, 3700), trims, strict=True):
+        clock.now, volume.load_id = now, int("loading" in words and now < 3700)
+        mount_id = str("mounted anew" in words and now >= 40)
+        world.mounts_ = [replace(first, options=words, state=words, mount_id=mount_id)]
+        await upkeep.look()
+        await asyncio.gather(*upkeep.tasks())
+        assert world.trim.await_count == expected, now
+
+
+@pytest.mark.parametrize(("before", "after", "trims"), [("no", "", 1), ("", "no", 0)])
+async def test_a_new_mount_with_the_id_of_the_former(world, upkeep, before, after, trims) -> None:
+    """`nodiscard` gives way to the default, or follows a mount of an earlier driver."""
+    world.sizes[1], first = GIB, world.mounts_[0]
+    for prefix, state in ((before, ()), (after, () if after else ("discard",))):
+        world.trim = AsyncMock(return_value=0)
+        world.nodiscard = {first.target} if prefix else set()
+        world.mounts_ = [replace(first, state=state)]
+        for _ in range(2):
+            await upkeep.look()
+            await asyncio.gather(*upkeep.tasks())
+    assert world.trim.await_count == trims
+
+
+async def test_quick_slices_grow(world, upkeep, monkeypatch) -> None:
+    monkeypatch.setattr("csi_driver.node.trimming._QUICK_SLICE_SECONDS", math.inf)
+    world.sizes[1], world.let = 1024 * GIB, asyncio.Semaphore(100)
+    await upkeep.look()
+    await asyncio.gather(*upkeep.tasks())
+    offsets, lengths = zip(*world.trims, strict=True)
+    assert lengths == (*(size * GIB for size in (4, 8, 16, 32, 64, 128, 256, 256, 256)), None)
+    assert offsets == (0, *accumulate(lengths[:-1]))
 
 
 @pytest.mark.parametrize(

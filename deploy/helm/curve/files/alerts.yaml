@@ -229,7 +229,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: At its recent rate, a store of pool {{ $labels.pool }} is full within a day.
-          remedy: Add a chunkserver, delete volumes, or delete files and run fstrim.
+          remedy: >-
+            Add a chunkserver, or delete volumes or files (outside Kubernetes, then run fstrim).
       - alert: CurvePoolNearlyFull
         expr: |-
           max by (job, pool) (label_replace(last_over_time(
@@ -239,7 +240,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A store of pool {{ $labels.pool }} is nearly full.
-          remedy: Add a chunkserver, delete volumes, or delete files and run fstrim.
+          remedy: >-
+            Add a chunkserver, or delete volumes or files (outside Kubernetes, then run fstrim).
       - alert: CurvePoolFull
         expr: |-
           max by (job, pool) (label_replace(last_over_time(
@@ -251,7 +253,7 @@ groups:
           summary: Pool {{ $labels.pool }} is full, and writes to new blocks fail.
           remedy: >-
             Delete volumes, add a chunkserver, or run `curve volume headroom NAME` and then delete
-            files and run fstrim.
+            files (outside Kubernetes, then run fstrim).
       - alert: CurveFenceSpaceLow
         expr: |-
           curve_chunkserver_fence_bytes{job=~"curve.*"}
