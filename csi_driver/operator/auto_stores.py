@@ -16,7 +16,6 @@ from dataclasses import dataclass
 from lightkube.models.core_v1 import PodSpec
 from lightkube.resources.apps_v1 import StatefulSet
 from lightkube.resources.core_v1 import Pod
-from lightkube.types import PatchType
 
 from csi_driver.operator.node_life import HOSTNAME_LABEL, NodeState, admits
 from csi_driver.operator.places import Place
@@ -73,9 +72,6 @@ def tend(
     Returns whether each of those has returned to its claim.
     """
     own = {place.ordinal: place for place in places if place.set_name == auto.name}
-    for place in own.values():
-        if _is_pinned_in_vain(place, nodes):
-            release.delete_pod(place.name)  # its successor waits behind the gate again
     # The nodes of the earlier stores look free until their Pods are there.
     free = [] if earlier else free_nodes(auto, spec, nodes, places)
     settled = {ordinal for ordinal, place in own.items() if place.node or _is_placed(place)}
@@ -84,20 +80,11 @@ def tend(
     with unless_gone():
         scale = release.api.get(StatefulSet.Scale, auto.name, namespace=release.namespace)
         if ((scale.spec and scale.spec.replicas) or 0) != wanted:
-            patch = {"spec": {"replicas": wanted}}
-            release.api.patch(
-                StatefulSet.Scale,
-                auto.name,
-                patch,
-                namespace=release.namespace,
-                patch_type=PatchType.MERGE,
+            release.patch(
+                StatefulSet.Scale, auto.name, {"spec": {"replicas": wanted}}, as_merge=True
             )
     for ordinal, place in sorted(own.items()):
-        if (
-            place.pod
-            and _is_gated(place.pod)
-            and (ordinal in placed or (free and ordinal < wanted))
-        ):
+        if place.is_gated and (ordinal in placed or (free and ordinal < wanted)):
             node = "" if ordinal in placed else free.pop(0)
             _admit(
                 release, place.name, nodes[node].labels.get(HOSTNAME_LABEL, node) if node else ""
@@ -105,22 +92,9 @@ def tend(
     return earlier <= settled
 
 
-def _is_pinned_in_vain(place: Place, nodes: Mapping[str, NodeState]) -> bool:
-    """Its node was tainted, cordoned or deleted before the scheduler got to the Pod."""
-    pod, claim = place.pod, place.claim.spec
-    if not (pod and pod.spec) or place.node or _is_gated(pod) or (claim and claim.volumeName):
-        return False
-    return not any(admits(node, pod.spec) for node in nodes.values())
-
-
-def _is_gated(pod: Pod) -> bool:
-    return bool(pod.spec and pod.spec.schedulingGates)
-
-
 def _is_placed(place: Place) -> bool:
     """Its claim is bound, or the scheduler is about to bind it."""
-    is_bound = bool(place.claim.spec and place.claim.spec.volumeName)
-    return is_bound or bool(place.pod and not _is_gated(place.pod))
+    return bool(place.volume or (place.pod and not place.is_gated))
 
 
 def _admit(release: Release, pod: str, hostname: str) -> None:
@@ -130,6 +104,4 @@ def _admit(release: Release, pod: str, hostname: str) -> None:
         spec["nodeSelector"] = {HOSTNAME_LABEL: hostname}
         _log.info("a node gets a store", extra={"node": hostname, "pod": pod})
     with unless_gone():
-        release.api.patch(
-            Pod, pod, {"spec": spec}, namespace=release.namespace, patch_type=PatchType.MERGE
-        )
+        release.patch(Pod, pod, {"spec": spec}, as_merge=True)

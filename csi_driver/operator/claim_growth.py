@@ -17,8 +17,9 @@ from lightkube.resources.core_v1 import PersistentVolumeClaim
 from lightkube.utils.quantity import parse_quantity
 
 from csi_driver.operator.events import record_event
-from csi_driver.operator.places import Place, annotate
-from csi_driver.operator.release import CLAIM_ANNOTATION, CLAIM_HAS_GROWN, Release
+from csi_driver.operator.objects import name_of
+from csi_driver.operator.places import GROWTH, HAS_GROWN, Place
+from csi_driver.operator.release import Release
 
 _IS_GROWING = "growing"
 _GIVEN_UP = ("ResizeInfeasible", "ResizeFailed")  # Kubernetes has renamed the second to the first
@@ -49,11 +50,8 @@ class ClaimGrowth:
             return False
         if max(actual, requested) < _bytes({"storage": self._size}):
             is_growing = self._enlarge(place)
-        if place.pod and place.pod.metadata:
-            is_marked = CLAIM_ANNOTATION in (place.pod.metadata.annotations or {})
-            if is_marked or (is_growing and place.has_started):
-                state = _IS_GROWING if is_growing else CLAIM_HAS_GROWN
-                annotate(self._release, place.pod, CLAIM_ANNOTATION, state)
+        if place.pod and (GROWTH in place.pod_notes or (is_growing and place.has_started)):
+            self._release.mark(place.pod, GROWTH, _IS_GROWING if is_growing else HAS_GROWN)
         return is_growing
 
     def _give_up(self, place: Place, cause: str) -> None:
@@ -61,17 +59,16 @@ class ClaimGrowth:
         text = f"The claim keeps its size, and the operator does not wait for it. {cause}"
         record_event(self._release.api, place.claim, "ClaimCannotGrow", text, is_warning=True)
         if place.pod:
-            annotate(self._release, place.pod, CLAIM_ANNOTATION, None)
+            self._release.mark(place.pod, GROWTH, None)
 
     def _enlarge(self, place: Place) -> bool:
         """A claim of a class that cannot expand stays as it is, until the operator starts again."""
-        assert place.claim.metadata
-        name, release = place.claim.metadata.name or "", self._release
+        name = name_of(place.claim)
         if name in self._refused:
             return False
         patch = {"spec": {"resources": {"requests": {"storage": self._size}}}}
         try:
-            release.api.patch(PersistentVolumeClaim, name, patch, namespace=release.namespace)
+            self._release.patch(PersistentVolumeClaim, name, patch)
         except ApiError as error:
             if error.status.code not in (403, 422):
                 raise

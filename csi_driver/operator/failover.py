@@ -35,6 +35,7 @@ from csi_driver.operator.failover_rules import (
 from csi_driver.operator.hearing import heard_nodes
 from csi_driver.operator.node_life import NodeState, state_of
 from csi_driver.operator.nodes import Nodes
+from csi_driver.operator.objects import meta, name_of
 from csi_driver.operator.release import unless_gone
 from csi_driver.operator.workloads import Workloads
 from csi_driver.request.handle import parse_handle, parse_share_handle
@@ -131,7 +132,7 @@ class Failover:
         nodes = dict(self._nodes.states or {})
         if is_heard is False:
             leases = self._api.list(Lease, namespace="kube-node-lease")
-            renewals = {_name(each): renewed_at(each) for each in leases}
+            renewals = {name_of(each): renewed_at(each) for each in leases}
             is_heard = heard_nodes(self._client, [name])[name]
             if node := self._node(name):
                 nodes[name] = state_of(node)
@@ -175,7 +176,7 @@ class Failover:
     def _attachments_of(self, node: str) -> dict[str, str]:
         """The names of its VolumeAttachments, by handle."""
         return {
-            handle: _name(each)
+            handle: name_of(each)
             for each in self._attachments()
             if each.spec.nodeName == node
             and (handle := self._workloads.handle_of_volume(each.spec.source.persistentVolumeName))
@@ -219,13 +220,12 @@ class Failover:
         """Kubernetes detaches a volume at once only if the node does not report it as in use."""
         if (node := self._node(name)) is None:
             return
-        assert node.metadata
         assert node.status
         unused = {entry for handle, entry in self._in_use(node).items() if handle in handles}
         if unused and state_of(node).ready == "Unknown":
             remaining = [each for each in node.status.volumesInUse or () if each not in unused]
             patch = {
-                "metadata": {"resourceVersion": node.metadata.resourceVersion},
+                "metadata": {"resourceVersion": meta(node).resourceVersion},
                 "status": {"volumesInUse": remaining},
             }
             self._api.patch(Node.Status, name, patch, patch_type=PatchType.MERGE)
@@ -237,7 +237,3 @@ def _retried_later(**fields: str) -> Iterator[None]:
         yield
     except (CurveError, httpx2.HTTPError) as error:
         _log.warning("the failover is tried again", extra=fields | {"error": str(error)})
-
-
-def _name(each: Pod | Lease | VolumeAttachment) -> str:
-    return (each.metadata.name if each.metadata else None) or ""

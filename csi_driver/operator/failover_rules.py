@@ -10,6 +10,7 @@ from lightkube.resources.coordination_v1 import Lease
 from lightkube.resources.core_v1 import Pod
 
 from csi_driver.operator.node_life import Life, NodeState, life_of, tolerates
+from csi_driver.operator.objects import controller_of, marks_of, meta
 
 OPT_OUT = "curve.storage/node-failover"  # an annotation or a label of a Pod, with the value false
 _UNREACHABLE = Taint("NoExecute", "node.kubernetes.io/unreachable")
@@ -60,7 +61,7 @@ def node_obstacle(
 
 def renewed_at(lease: Lease) -> float:
     """Seconds since 1970. It prefers the API server's clock, since those of nodes can differ."""
-    writes = (lease.metadata.managedFields if lease.metadata else None) or ()
+    writes = meta(lease).managedFields or ()
     own = lease.spec.renewTime if lease.spec else None
     latest = max((each.time for each in writes if each.time), default=own)
     return latest.timestamp() if latest else 0.0
@@ -68,13 +69,10 @@ def renewed_at(lease: Lease) -> float:
 
 def pod_obstacle(pod: Pod) -> str:
     """Why the Pod stays on a dead node, whatever its volumes are; empty if it may move."""
-    assert pod.metadata
     assert pod.spec
-    marks = {**(pod.metadata.labels or {}), **(pod.metadata.annotations or {})}
-    if marks.get(OPT_OUT, "").lower() == "false":
+    if marks_of(pod).get(OPT_OUT, "").lower() == "false":
         return f"it has {OPT_OUT}=false"
-    owners = [each.kind for each in pod.metadata.ownerReferences or () if each.controller]
-    if not owners or owners[0] in ("DaemonSet", "Node"):
+    if not (owner := controller_of(pod)) or owner.kind in ("DaemonSet", "Node"):
         return "no controller would start it on another node"
     chosen = [
         each.tolerationSeconds
@@ -84,7 +82,7 @@ def pod_obstacle(pod: Pod) -> str:
     if None in chosen:
         return "it tolerates an unreachable node for ever"
     # Kubernetes counts those seconds, and then marks the Pod for deletion.
-    if any(chosen) and not pod.metadata.deletionTimestamp:
+    if any(chosen) and not meta(pod).deletionTimestamp:
         return "its tolerationSeconds have not passed"
     return ""
 

@@ -9,8 +9,9 @@ The founding record is a ConfigMap that lists the tokens of the volumes that may
 - The record belongs to all claims of the servers, so Kubernetes deletes it only with the last one.
   Helm does not know it, and an uninstall leaves it.
 
-The record's other entries name the successors of replaced metaservers (successors.py). The
-metaservers' volumes have a copy of those, because the record is deleted with its namespace.
+A metaserver cannot return empty under its id (R1). The record's other entries therefore map the id
+that the chart gives a metaserver to that of its *successor*, which the Pod's start script reads.
+The metaservers' volumes have a copy of those, because the record is deleted with its namespace.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ import json
 import logging
 import re
 import secrets
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from lightkube import ApiError
@@ -36,7 +37,9 @@ from lightkube.resources.core_v1 import (
 )
 
 from csi_driver.operator.founder import TOKEN_ROUTE
-from csi_driver.operator.release import COMPONENT_LABEL, Release, ServerPod, unless_gone
+from csi_driver.operator.objects import marks_of, meta, name_of, volume_of
+from csi_driver.operator.places import Place
+from csi_driver.operator.release import COMPONENT_LABEL, Release, unless_gone
 from curve_py.access.keyring import SECRET_BYTES
 from curve_py.errors import ConfigError
 from curve_py.user_files import decode_text
@@ -76,18 +79,39 @@ def is_formed(record: ConfigMap | None) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
+class Record:
+    """Calls block, and raise the Kubernetes client's errors."""
+
+    release: Release
+    name: str
+    metaserver_ids: Sequence[str]  # the chart's, by ordinal
+
+    def read(self) -> ConfigMap | None:
+        return self.release.find(ConfigMap, self.name)
+
+    def patch(self, patch: object) -> None:
+        self.release.patch(ConfigMap, self.name, patch)
+
+    def successors(self) -> dict[int, str]:
+        """Their ids, by ordinal."""
+        data = (record.data if (record := self.read()) else None) or {}
+        return {n: data[given] for n, given in enumerate(self.metaserver_ids) if given in data}
+
+    def appoint(self, place: Place) -> None:
+        """The successor starts once the caller has discarded the place."""
+        self.patch({"data": {self.metaserver_ids[place.ordinal]: place.successor_id}})
+
+
+@dataclass(frozen=True, slots=True)
 class Founding:
     """Calls block, and raise the Kubernetes client's errors."""
 
     release: Release
-    record_name: str
+    record: Record
     secret_name: str
     creates_secret: bool
     driver_name: str
     _copies: dict[str, str] = field(default_factory=dict)  # the successors, by volume
-
-    def record(self) -> ConfigMap | None:
-        return self.release.find(ConfigMap, self.record_name)
 
     def secret(self) -> bytes:
         """The cluster's secret, which is created if the cluster is new. Raises ConfigError."""
@@ -105,7 +129,7 @@ class Founding:
 
     def _create_secret(self) -> Secret:
         missing = f"The Secret {self.secret_name} is missing."
-        if self.record():
+        if self.record.read():
             # Servers that restart with a new secret would be refused by those that still run.
             raise ConfigError(
                 f"{missing} The cluster was formed with it, so it is not created again.",
@@ -126,36 +150,34 @@ class Founding:
         self, volumes: Iterable[PersistentVolume], claims: Sequence[PersistentVolumeClaim]
     ) -> None:
         """For an installation without a record. Call it before any volume is bound."""
-        noted = (_annotations(volume).get(_SUCCESSORS) for volume in volumes)
+        noted = (marks_of(volume).get(_SUCCESSORS) for volume in volumes)
         if successors := next(filter(None, noted), None):
             self._create_record(json.loads(successors), claims)
 
     def settle(
         self,
-        metaservers: Sequence[ServerPod],
+        metaservers: Mapping[str, str],
         claims: Sequence[PersistentVolumeClaim],
         check_new_cluster: Callable[[], None],
     ) -> bool:
-        """Writes the list if it is time to; returns whether there is one. Raises ConfigError, or
-        the error with which `check_new_cluster` prevents a new cluster.
+        """Writes the list if it is time to; returns whether there is one. `metaservers` has the IP
+        address of each Pod. Raises ConfigError, or the error of `check_new_cluster`.
         """
-        record = self.record()
+        record = self.record.read()
         if record and is_formed(record):
             self._add_owners(record, _owners(claims))
             self._copy_successors(record, claims)
             return True
-        tokens = founders([ask_token(pod.ip) if pod.ip else None for pod in metaservers])
+        tokens = founders([ask_token(ip) if ip else None for ip in metaservers.values()])
         if tokens is None:
             return False
         if tokens:
             self._refuse_if_volumes_exist()
             check_new_cluster()
         data = {_FOUNDERS: "\n".join(tokens)}
-        if record and record.metadata:
-            patch = {"metadata": {"resourceVersion": record.metadata.resourceVersion}, "data": data}
-            self.release.api.patch(
-                ConfigMap, self.record_name, patch, namespace=self.release.namespace
-            )
+        if record:
+            version = meta(record).resourceVersion
+            self.record.patch({"metadata": {"resourceVersion": version}, "data": data})
         else:
             self._create_record(data, claims)
         _log.info("forming the cluster" if tokens else "the cluster was formed earlier")
@@ -163,11 +185,11 @@ class Founding:
             # The kubelet refreshes a Pod's ConfigMaps once a minute, or when the Pod changes.
             touch = {"metadata": {"annotations": {"curve.storage/founded": "true"}}}
             with contextlib.suppress(ApiError):
-                self.release.api.patch(Pod, pod.name, touch, namespace=self.release.namespace)
+                self.release.patch(Pod, pod, touch)
         return True
 
     def _create_record(self, data: dict[str, str], claims: Sequence[PersistentVolumeClaim]) -> None:
-        metadata = self.release.metadata(self.record_name)
+        metadata = self.release.metadata(self.record.name)
         metadata.ownerReferences = _owners(claims)
         self.release.api.create(ConfigMap(metadata=metadata, data=data))
 
@@ -176,9 +198,8 @@ class Founding:
         successors = {key: each for key, each in entries if key not in (_FOUNDERS, RESTORING)}
         text = json.dumps(successors, sort_keys=True)
         for claim in claims if successors else ():
-            assert claim.metadata
-            is_metaserver = (claim.metadata.labels or {}).get(COMPONENT_LABEL) == "metaserver"
-            volume = claim.spec.volumeName if claim.spec else None
+            is_metaserver = marks_of(claim).get(COMPONENT_LABEL) == "metaserver"
+            volume = volume_of(claim)
             if is_metaserver and volume and self._copies.get(volume) != text:
                 with unless_gone():
                     patch = {"metadata": {"annotations": {_SUCCESSORS: text}}}
@@ -186,20 +207,15 @@ class Founding:
                 self._copies[volume] = text
 
     def _add_owners(self, record: ConfigMap, owners: Sequence[OwnerReference]) -> None:
-        assert record.metadata
-        known = {owner.uid for owner in record.metadata.ownerReferences or ()}
+        known = {owner.uid for owner in meta(record).ownerReferences or ()}
         if added := [owner.to_dict() for owner in owners if owner.uid not in known]:
-            patch = {"metadata": {"ownerReferences": added}}  # Kubernetes merges the list by UID.
-            self.release.api.patch(
-                ConfigMap, self.record_name, patch, namespace=self.release.namespace
-            )
+            self.record.patch({"metadata": {"ownerReferences": added}})  # merged by their UIDs
 
     def _refuse_if_volumes_exist(self) -> None:
         for volume in self.release.api.list(PersistentVolume):
             if volume.spec and volume.spec.csi and volume.spec.csi.driver == self.driver_name:
-                assert volume.metadata
                 raise ConfigError(
-                    f"All metaservers are empty, but the PersistentVolume {volume.metadata.name} "
+                    f"All metaservers are empty, but the PersistentVolume {name_of(volume)} "
                     "belongs to an earlier cluster, so no new cluster is formed.",
                     "Give the metaservers their volumes back. If that data is not needed, delete "
                     f"the PersistentVolumes of {self.driver_name}.",
@@ -207,12 +223,5 @@ class Founding:
 
 
 def _owners(claims: Sequence[PersistentVolumeClaim]) -> list[OwnerReference]:
-    return [
-        OwnerReference("v1", "PersistentVolumeClaim", metadata.name, metadata.uid)
-        for metadata in (claim.metadata for claim in claims)
-        if metadata and metadata.name and metadata.uid
-    ]
-
-
-def _annotations(volume: PersistentVolume) -> dict[str, str]:
-    return (volume.metadata.annotations if volume.metadata else None) or {}
+    kind = "PersistentVolumeClaim"
+    return [OwnerReference("v1", kind, name_of(each), meta(each).uid or "") for each in claims]

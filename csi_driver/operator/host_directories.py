@@ -16,7 +16,8 @@ from lightkube.resources.core_v1 import Node, PersistentVolume, PersistentVolume
 from lightkube.types import PatchType
 
 from csi_driver.operator.node_life import HOSTNAME_LABEL, NodeState
-from csi_driver.operator.places import SELECTED_NODE, annotate, sole_values
+from csi_driver.operator.objects import marks_of, meta, name_of, volume_of
+from csi_driver.operator.places import SELECTED_NODE, sole_values
 from csi_driver.operator.release import Release, unless_gone
 
 _log = logging.getLogger(__name__)
@@ -26,12 +27,11 @@ def kept_volumes(release: Release) -> dict[str, PersistentVolume]:
     """For each name that a claim of the namespace has had, the newest volume that is retained."""
     found: list[tuple[str, str, PersistentVolume]] = []
     for volume in release.api.list(PersistentVolume):
-        assert volume.metadata
         assert volume.spec
         reference = volume.spec.claimRef
         is_kept = volume.spec.persistentVolumeReclaimPolicy == "Retain"
         if reference and is_kept and reference.namespace == release.namespace:
-            found.append((str(volume.metadata.creationTimestamp), reference.name or "", volume))
+            found.append((str(meta(volume).creationTimestamp), reference.name or "", volume))
     return {name: volume for _, name, volume in sorted(found, key=lambda each: each[0])}
 
 
@@ -39,7 +39,7 @@ def earlier_volumes(
     kept: Mapping[str, PersistentVolume], claims: Sequence[PersistentVolumeClaim]
 ) -> dict[str, PersistentVolume]:
     """Those of the kept volumes for which an unbound claim waits."""
-    names = {c.metadata.name for c in claims if c.metadata and c.spec and not c.spec.volumeName}
+    names = {name_of(claim) for claim in claims if not volume_of(claim)}
     return {name: volume for name, volume in kept.items() if name in names}
 
 
@@ -51,15 +51,14 @@ def take_back(
     """Binds the claims of a new installation to their earlier volumes, and returns the others."""
     others = []
     for claim in claims:
-        assert claim.metadata
-        volume = earlier.get(claim.metadata.name or "")
-        if not (volume and volume.metadata and volume.spec and volume.spec.claimRef):
+        volume = earlier.get(name_of(claim))
+        if not (volume and volume.spec and volume.spec.claimRef):
             others.append(claim)
-        elif volume.spec.claimRef.uid != claim.metadata.uid:
-            patch = {"spec": {"claimRef": {"uid": claim.metadata.uid, "resourceVersion": None}}}
-            name = volume.metadata.name or ""
+        elif volume.spec.claimRef.uid != meta(claim).uid:
+            patch = {"spec": {"claimRef": {"uid": meta(claim).uid, "resourceVersion": None}}}
+            name = name_of(volume)
             release.api.patch(PersistentVolume, name, patch, patch_type=PatchType.MERGE)
-            _log.info("took back", extra={"claim": claim.metadata.name, "volume": name})
+            _log.info("took back", extra={"claim": name_of(claim), "volume": name})
     return others
 
 
@@ -68,13 +67,12 @@ def provision(
 ) -> None:
     """Creates a PersistentVolume for each claim of `storage_class` that waits for one."""
     for claim in claims:
-        assert claim.metadata
         assert claim.spec
-        node = (claim.metadata.annotations or {}).get(SELECTED_NODE)
+        node = marks_of(claim).get(SELECTED_NODE)
         if claim.spec.storageClassName != storage_class or claim.spec.volumeName or not node:
             continue
         # The claim's UID is in the path, so a new claim never finds the files of an earlier one.
-        path = f"{directory}/{release.namespace}/{claim.metadata.name}-{claim.metadata.uid}"
+        path = f"{directory}/{release.namespace}/{name_of(claim)}-{meta(claim).uid}"
         try:
             release.api.create(_volume(release, claim, node, path))
         except ApiError as error:
@@ -82,9 +80,9 @@ def provision(
             if error.status.code not in (404, 409):
                 raise
             if error.status.code == 404:  # the scheduler then chooses another node
-                annotate(release, claim, SELECTED_NODE, None)
+                release.mark(claim, SELECTED_NODE, None)
         else:
-            _log.info("provisioned", extra={"claim": claim.metadata.name, "node": node, "at": path})
+            _log.info("provisioned", extra={"claim": name_of(claim), "node": node, "at": path})
 
 
 def forget_replaced(
@@ -92,31 +90,29 @@ def forget_replaced(
 ) -> None:
     """Deletes the volumes whose node is gone, and whose server has got another claim."""
     hosts = {node.labels.get(HOSTNAME_LABEL, name) for name, node in nodes.items()}
-    names = {claim.metadata.name for claim in claims if claim.metadata}
+    names = set(map(name_of, claims))
     for volume in release.api.list(PersistentVolume, labels={**release.labels}):
         spec, is_released = volume.spec, volume.status and volume.status.phase == "Released"
-        if not (is_released and volume.metadata and spec and spec.hostPath and spec.claimRef):
+        if not (is_released and spec and spec.hostPath and spec.claimRef):
             continue
         is_replaced = spec.claimRef.namespace == release.namespace and spec.claimRef.name in names
         if is_replaced and (host := sole_values(volume).get(HOSTNAME_LABEL)) and host not in hosts:
             with unless_gone():
-                release.api.delete(PersistentVolume, volume.metadata.name or "")
+                release.api.delete(PersistentVolume, name_of(volume))
 
 
 def _volume(
     release: Release, claim: PersistentVolumeClaim, node_name: str, path: str
 ) -> PersistentVolume:
     node = release.api.get(Node, node_name)
-    assert node.metadata
-    assert claim.metadata
     assert claim.spec
     assert claim.spec.resources
-    hostname = (node.metadata.labels or {}).get(HOSTNAME_LABEL, node_name)
+    hostname = marks_of(node).get(HOSTNAME_LABEL, node_name)
     on_node = {"key": HOSTNAME_LABEL, "operator": "In", "values": [hostname]}
     volume = PersistentVolume.from_dict(
         {
             "metadata": {
-                "name": f"curve-host-{claim.metadata.uid}",
+                "name": f"curve-host-{meta(claim).uid}",
                 "labels": release.labels,
                 "annotations": release.annotations,
             },
@@ -131,8 +127,8 @@ def _volume(
                 },
                 "claimRef": {
                     "namespace": release.namespace,
-                    "name": claim.metadata.name,
-                    "uid": claim.metadata.uid,
+                    "name": name_of(claim),
+                    "uid": meta(claim).uid,
                 },
             },
         }

@@ -19,6 +19,7 @@ import httpx2
 from lightkube.resources.core_v1 import Node, Pod
 
 from csi_driver.operator.events import record_event
+from csi_driver.operator.objects import controller_of, marks_of, meta
 from csi_driver.operator.workloads import Workloads
 from csi_driver.request.handle import Handle, ShareHandle, parse_handle, parse_share_handle
 from curve_py import supervisor
@@ -39,11 +40,10 @@ _log = logging.getLogger(__name__)
 
 def obstacle(pod: Pod) -> str:
     """Why the Pod stays, and the remedy; empty if it may be replaced."""
-    assert pod.metadata
-    marks = {**(pod.metadata.labels or {}), **(pod.metadata.annotations or {})}
+    marks, owner = marks_of(pod), controller_of(pod)
     if marks.get(OPT_OUT, "").lower() == "false":
         return f"it has {OPT_OUT}=false. Run `{_deletion(pod)}`."
-    kind = next((each.kind for each in pod.metadata.ownerReferences or () if each.controller), "")
+    kind = owner.kind if owner else ""
     # KubeVirt gives a hotplugged disk a Pod that belongs to the virtual machine's Pod.
     if kind == "VirtualMachineInstance" or (kind == "Pod" and "kubevirt.io" in marks):
         return "that would switch a virtual machine off. Stop that machine and start it again."
@@ -53,8 +53,7 @@ def obstacle(pod: Pod) -> str:
 
 
 def _deletion(pod: Pod) -> str:
-    assert pod.metadata
-    return f"kubectl -n {pod.metadata.namespace} delete pod {pod.metadata.name}"
+    return f"kubectl -n {meta(pod).namespace} delete pod {meta(pod).name}"
 
 
 def next_round(pod: Pod, noted: str, now: float) -> tuple[int, str]:
@@ -62,8 +61,9 @@ def next_round(pod: Pod, noted: str, now: float) -> tuple[int, str]:
 
     Pods that existed at their controller's latest round belong to it, however many they are.
     """
-    assert pod.metadata
-    assert pod.metadata.creationTimestamp
+    created, owner = meta(pod).creationTimestamp, controller_of(pod)
+    assert created
+    assert owner
     try:
         rounds = {
             uid: [int(at) for at in times]
@@ -72,11 +72,10 @@ def next_round(pod: Pod, noted: str, now: float) -> tuple[int, str]:
         }
     except (ValueError, TypeError, AttributeError):  # there is no note, or a person has edited it
         rounds = {}
-    [controller] = (each.uid for each in pod.metadata.ownerReferences or () if each.controller)
-    own, due_at = rounds.get(controller, [])[-len(PAUSES_SECONDS) :], 0
-    if pod.metadata.creationTimestamp.timestamp() >= max(own, default=0):
+    own, due_at = rounds.get(owner.uid, [])[-len(PAUSES_SECONDS) :], 0
+    if created.timestamp() >= max(own, default=0):
         due_at = max(own) + PAUSES_SECONDS[len(own) - 1] if own else 0
-        rounds[controller] = [*own, int(now)][-len(PAUSES_SECONDS) :]
+        rounds[owner.uid] = [*own, int(now)][-len(PAUSES_SECONDS) :]
     return due_at, json.dumps(rounds)
 
 
@@ -125,9 +124,8 @@ class LostPods:
 
     def _look_at(self, node: str, named: Mapping[str, DeviceTrouble]) -> None:
         for pod in list(self._workloads.pods_on(node)):
-            assert pod.metadata
-            trouble = named.get(pod.metadata.uid or "")
-            if not trouble or pod.metadata.deletionTimestamp:
+            trouble = named.get(meta(pod).uid or "")
+            if not trouble or meta(pod).deletionTimestamp:
                 continue
             if (handle := self._handle_in(pod, trouble)) is None:
                 continue
@@ -153,8 +151,7 @@ class LostPods:
 
     def _replace(self, node: str, pod: Pod) -> str:
         """Returns why it has not."""
-        metadata = self._api.get(Node, node).metadata
-        noted = ((metadata and metadata.annotations) or {}).get(ROUNDS, "")
+        noted = marks_of(self._api.get(Node, node)).get(ROUNDS, "")
         due_at, note = next_round(pod, noted, now := time.time())
         if now < due_at:
             return _waiting(pod, due_at)

@@ -13,7 +13,6 @@ import logging
 import os
 import signal
 import sys
-import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import fields
@@ -30,6 +29,8 @@ from curve_py.service.structured_log import set_up_logging
 
 if TYPE_CHECKING:
     import lightkube
+
+    from csi_driver.operator.founding import Record
 
 PROGRAM = "curve-operator"
 NOT_A_FOUNDER = 3
@@ -208,27 +209,21 @@ def _kubernetes_errors(remedy: str = "Repeat the command.") -> Iterator[None]:
 
 def _run(given: argparse.Namespace) -> int:
     api = _kubernetes()
-    from csi_driver.operator.founding import Founding
+    from csi_driver.operator.founding import Founding, Record
     from csi_driver.operator.keyring_plan import Wanted
     from csi_driver.operator.loop import Operator, Settings
     from csi_driver.operator.release import Release
     from csi_driver.operator.security import Security
 
     release = Release(api, given.namespace, given.release, given.values_digest, given.statefulsets)
-    founding = Founding(release, given.record, given.secret, given.create_secret, given.driver_name)
+    record = Record(release, given.record, given.metaserver_ids)
+    founding = Founding(release, record, given.secret, given.create_secret, given.driver_name)
     wanted = Wanted(**{each.name: getattr(given, each.name) for each in fields(Wanted)})
     security = Security(release, founding, given.keyring_secret, given.clients_secret, wanted)
     settings = Settings(**{each.name: getattr(given, each.name) for each in fields(Settings)})
     operator = Operator(release, founding, security, parse_addresses(given.metaserver), settings)
     host = f"[{given.pod_ip}]" if ":" in given.pod_ip else given.pod_ip
-    threading.excepthook = _exit_with_thread
     return run_service(PROGRAM, lambda stop: operator.run(f"{host}:{given.http_port}", stop))
-
-
-def _exit_with_thread(crash: threading.ExceptHookArgs) -> None:
-    """A duty whose thread has died would never act again, so Kubernetes must restart the Pod."""
-    logging.getLogger(__name__).error("a duty has failed", exc_info=crash.exc_value)
-    os._exit(1)
 
 
 def _preflight(given: argparse.Namespace) -> int:
@@ -263,20 +258,27 @@ def _check_node(given: argparse.Namespace) -> int:
     return node_probe.UNFIT if problem else 0
 
 
-def _replace_node(given: argparse.Namespace) -> int:
+def _own_record() -> Record:
+    """For a verb that a person runs in the operator's Pod."""
     api = _kubernetes()
+    from csi_driver.operator.founding import Record
     from csi_driver.operator.release import Release
-    from csi_driver.operator.replacing.command import Replacement
-    from csi_driver.operator.replacing.successors import Successors
-    from curve_py.client import Cluster
 
     if "OPERATOR_RELEASE" not in (known := os.environ):
         raise ConfigError("This is not the operator's Pod.", "Run the command there.")
     release = Release(api, known["OPERATOR_NAMESPACE"], known["OPERATOR_RELEASE"], "", 0)
-    addresses, ids = known["CURVE_METASERVERS"].split(","), known["OPERATOR_METASERVER_IDS"].split()
+    return Record(release, known["OPERATOR_RECORD"], known["OPERATOR_METASERVER_IDS"].split())
+
+
+def _replace_node(given: argparse.Namespace) -> int:
+    record, known = _own_record(), os.environ
+    from csi_driver.operator.servers.command import Replacement
+    from csi_driver.operator.servers.leader import Metaservers
+    from curve_py.client import Cluster
+
+    addresses = known["CURVE_METASERVERS"].split(",")
     with Cluster.connect(metaservers=addresses, secret=known["CURVE_SECRET_FILE"]) as cluster:
-        successors = Successors(release, cluster, known["OPERATOR_RECORD"], ids)
-        replacement = Replacement(release, cluster, successors)
+        replacement = Replacement(record.release, cluster, Metaservers(cluster, addresses), record)
         with _kubernetes_errors():
             pods = replacement.replace(given.node, given.in_place, given.accept_risk)
     print(f"The data on {given.node} is given up.")
@@ -286,24 +288,19 @@ def _replace_node(given: argparse.Namespace) -> int:
 
 
 def _restore_metadata(given: argparse.Namespace) -> int:
-    api = _kubernetes()
-    from csi_driver.operator.release import Release
+    record, known = _own_record(), os.environ
     from csi_driver.operator.restoring import Restore
     from curve_py.access.credential import Credential
     from curve_py.proto.restore_pb2 import RestoreMetadataRequest
     from curve_py.rules.restore_report import STORES, report_lines
     from curve_py.service.meta_client import MetaClient
 
-    if "OPERATOR_RELEASE" not in (known := os.environ):
-        raise ConfigError("This is not the operator's Pod.", "Run the command there.")
-    release = Release(api, known["OPERATOR_NAMESPACE"], known["OPERATOR_RELEASE"], "", 0)
     addresses = parse_addresses(known["CURVE_METASERVERS"].split(","))
-    record, ids = known["OPERATOR_RECORD"], known["OPERATOR_METASERVER_IDS"].split()
     request = RestoreMetadataRequest(
         wait_seconds=_RESTORE_SECONDS, dry_run=given.dry_run, allow_missing=given.allow_missing
     )
     with MetaClient(addresses, Credential.load(known["CURVE_SECRET_FILE"])) as client:
-        restore = Restore(release, client, addresses, record, ids, partial(print, flush=True))
+        restore = Restore(record.release, client, addresses, record, partial(print, flush=True))
         with _kubernetes_errors():
             report = restore.run(request, given.accept_loss)
     print("\n".join(report_lines(report, STORES, given.dry_run)))
@@ -311,15 +308,13 @@ def _restore_metadata(given: argparse.Namespace) -> int:
 
 
 def _promote(given: argparse.Namespace) -> int:
-    api = _kubernetes()
+    api, known = _own_record().release.api, os.environ
     from lightkube.resources.core_v1 import PersistentVolume
     from lightkube.resources.storage_v1 import StorageClass
 
     from csi_driver.controller.mirrors.promotion import manifests_of, promote_namespace
     from curve_py.client import Cluster
 
-    if "OPERATOR_DRIVER" not in (known := os.environ):
-        raise ConfigError("This is not the operator's Pod.", "Run the command there.")
     with _kubernetes_errors():
         classes = [each.to_dict() for each in api.list(StorageClass)]
         bound = {

@@ -20,7 +20,8 @@ from csi_driver.operator import fitness
 from csi_driver.operator.fitness import Plan, Verdict
 from csi_driver.operator.node_life import NodeState
 from csi_driver.operator.node_probe import AGENT, PLUGIN, ROLES, SERVERS
-from csi_driver.operator.places import SELECTED_NODE, Place, annotate
+from csi_driver.operator.objects import controller_of, marks_of, meta, name_of, node_of, volume_of
+from csi_driver.operator.places import SELECTED_NODE, Place
 from csi_driver.operator.release import COMPONENT_LABEL, Release, unless_gone
 from curve_py.rules.health.findings import Finding
 from curve_py.rules.health.operator import reported
@@ -79,10 +80,9 @@ class NodeChecks:
         """
         found = []
         for claim in claims:
-            assert claim.metadata
-            node = (claim.metadata.annotations or {}).get(SELECTED_NODE)
-            if node in self._unfit and not (claim.spec and claim.spec.volumeName):
-                annotate(self._release, claim, SELECTED_NODE, None)
+            node = marks_of(claim).get(SELECTED_NODE)
+            if node in self._unfit and not volume_of(claim):
+                self._release.mark(claim, SELECTED_NODE, None)
             elif node not in self._unchecked:
                 found.append(claim)
         return found
@@ -115,8 +115,7 @@ class NodeChecks:
     def close(self) -> None:
         """Deletes the unfinished checks that this Pod has started."""
         for pod in self._check_pods():
-            owners = (pod.metadata.ownerReferences if pod.metadata else None) or ()
-            if any(owner.name == self._own_pod for owner in owners):
+            if (owner := controller_of(pod)) and owner.name == self._own_pod:
                 self._delete(pod, grace_seconds=0)
 
     def _check_pods(self) -> list[Pod]:
@@ -127,7 +126,7 @@ class NodeChecks:
 
     def _run_checks(self, nodes: Mapping[str, NodeState], pods: Sequence[Pod]) -> None:
         now = time.monotonic()
-        running = {pod.metadata.name: pod for pod in self._check_pods() if pod.metadata}
+        running = {name_of(pod): pod for pod in self._check_pods()}
         due = {name: node for name, node in nodes.items() if self.is_due(name, node)}
         for name in self._due_since.keys() - due.keys():
             for notes in (self._due_since, self._tried_at, self._obstacles):
@@ -201,7 +200,7 @@ class NodeChecks:
         plan = self._plan
         had = {role for role in ROLES if plan.label(role) in node.labels}
         barred = plan.problems(node).keys() - (() if name in self._unfit else {SERVERS})
-        here = [pod for pod in pods if pod.spec and pod.spec.nodeName == name] if barred else []
+        here = [pod for pod in pods if node_of(pod) == name] if barred else []
         barred -= {role for role in barred - had - {SERVERS} if self._is_in_use(role, name, here)}
         if barred != had:
             labels = {plan.label(role): "true" if role in barred else None for role in ROLES}
@@ -214,17 +213,15 @@ class NodeChecks:
 
     def _is_in_use(self, role: str, name: str, pods: Sequence[Pod]) -> bool:
         for pod in pods:
-            labels = (pod.metadata.labels if pod.metadata else None) or {}
-            if labels.get(COMPONENT_LABEL) in _USERS[role] and _is_ready(pod):
+            if marks_of(pod).get(COMPONENT_LABEL) in _USERS[role] and _is_ready(pod):
                 return True
         status = self._release.api.get(Node, name).status
         volumes = (status.volumesInUse if status else None) or ()
         return any(f"/{self._plan.prefix}^" in each.lower() for each in volumes)
 
     def _delete(self, pod: Pod, grace_seconds: int | None = None) -> None:
-        assert pod.metadata
-        if not pod.metadata.deletionTimestamp:
-            self._release.delete_pod(pod.metadata.name or "", grace_seconds)
+        if not meta(pod).deletionTimestamp:
+            self._release.delete_pod(name_of(pod), grace_seconds)
 
 
 def forget_checks(release: Release, driver_name: str, nodes: Mapping[str, NodeState]) -> None:

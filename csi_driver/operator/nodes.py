@@ -17,6 +17,7 @@ from lightkube import Client
 from lightkube.resources.core_v1 import Node
 
 from csi_driver.operator.node_life import NodeState, state_of
+from csi_driver.operator.objects import name_of
 from curve_py import supervisor
 
 _WATCH_SECONDS = 300
@@ -37,7 +38,7 @@ class Nodes:
 
     def _list(self) -> str | None:
         listed = self._api.list(Node)
-        self._put({_name(node): state_of(node) for node in listed})
+        self._put({name_of(node): state_of(node) for node in listed})
         return listed.resourceVersion
 
     def _watch(self) -> None:
@@ -47,9 +48,9 @@ class Nodes:
         ):
             known = self.states or {}
             if kind == "DELETED":
-                self._put({name: each for name, each in known.items() if name != _name(node)})
-            elif known.get(_name(node)) != state_of(node):
-                self._put({**known, _name(node): state_of(node)})
+                self._put({name: each for name, each in known.items() if name != name_of(node)})
+            elif known.get(name_of(node)) != state_of(node):
+                self._put({**known, name_of(node): state_of(node)})
 
     def _put(self, states: dict[str, NodeState]) -> None:
         if states != self.states:
@@ -64,7 +65,3 @@ def _repeat(job: Callable[[], object], pause_seconds: float) -> None:
         except (httpx2.HTTPError, ValueError) as error:  # or a watch has ended within a line
             _log.info("the nodes cannot be read", extra={"error": str(error)})
         time.sleep(pause_seconds)
-
-
-def _name(node: Node) -> str:
-    return (node.metadata.name if node.metadata else None) or ""

@@ -8,14 +8,16 @@ Blocks, and raises the Kubernetes client's errors.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+import uuid
+from collections.abc import Sequence
+from enum import StrEnum
 
-from lightkube import ApiError
-from lightkube.models.meta_v1 import ObjectMeta
+from lightkube.models.core_v1 import PodStatus
+from lightkube.resources.apps_v1 import StatefulSet
 from lightkube.resources.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 
 from csi_driver.operator.node_life import HOSTNAME_LABEL
+from csi_driver.operator.objects import marks_of, meta, name_of, node_of, volume_of
 from csi_driver.operator.release import COMPONENT_LABEL, Release, unless_gone
 
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
@@ -23,160 +25,123 @@ SELECTED_NODE = "volume.kubernetes.io/selected-node"
 STORE = "curve.storage/store-id"
 MACHINE = "curve.storage/machine"  # on which its server last answered (NodeState.machine)
 BOOT = "curve.storage/boot"  # of that machine, in which its server last answered
-LEAVING = "curve.storage/leaving"  # the operator has begun to empty its store
+LEAVING = "curve.storage/leaving"  # its Phase, and when that began in seconds since 1970
 HEIR_OF = "curve.storage/heir-of"  # the UID of the claim that it is to replace
 OFFERED_NODES = "curve.storage/offered-nodes"  # among which the scheduler chooses for an heir
-HANDS_OVER = "curve.storage/hands-over"  # the heir's volume now belongs to the StatefulSet
+HANDS_OVER = "curve.storage/hands-over"  # the same for an heir that is handing over
 _STARTED_ON = "curve.storage/started-on"
 _DISK = "curve.storage/disk"  # local or network
-DATA_NOTES = (
-    _STARTED_ON,
-    _DISK,
-    STORE,
-    MACHINE,
-    BOOT,
-)  # those that follow a volume to another claim
+DATA_NOTES = (_STARTED_ON, _DISK, STORE, MACHINE, BOOT)  # they follow a volume to another claim
+# Its notes on a Pod.
+GROWTH, HAS_GROWN = "curve.storage/claim", "grown"  # claim_growth.py
+REVISION = "curve.storage/revision"  # of the template from which an heir was made
+_MAY_FORMAT = "curve.storage/may-format"
 
-_MAY_FORMAT = "curve.storage/may-format"  # on Pods
+MAY_STOP = "curve.storage/may-stop"  # a label that exempts a Pod from the disruption budget
+_ZONE_LABEL = "curve.storage/zone"
 _AUTO_LABEL = "curve.storage/auto"
 _NO_DATA_EXIT_CODE = 66  # of the chart's start scripts
 
 
-@dataclass(frozen=True, slots=True)
+class Phase(StrEnum):
+    SERVING = "serving"
+    LEAVING = "leaving"  # it waits for a node
+    COPYING = "copying"  # its replicas move to an heir, or to other stores
+    VACATED = "vacated"  # its store is removed
+    HANDING_OVER = "handing-over"  # the heir's volume now belongs to the StatefulSet
+
+
 class Place:
     """A server's Pod, which may be missing, together with the claim for its data."""
 
-    name: str  # of the Pod
-    is_metaserver: bool
-    node: str  # where it runs, or where it ran last; empty if that is not known
-    claim: PersistentVolumeClaim
-    pod: Pod | None
+    def __init__(self, name: str, claim: PersistentVolumeClaim, pod: Pod | None) -> None:
+        self.name, self.claim, self.pod = name, claim, pod
+        self.uid = meta(claim).uid or ""
+        self.notes, self.volume = marks_of(claim), volume_of(claim)
+        self.is_metaserver = self.notes.get(COMPONENT_LABEL) == "metaserver"
+        self.is_automatic = _AUTO_LABEL in self.notes
+        self.is_deleted = bool(meta(claim).deletionTimestamp)
+        # Its data is on its node's own disk, or on a network disk. An unbound claim has neither.
+        self.is_local = self.notes.get(_DISK) == "local"
+        self.is_portable = self.notes.get(_DISK) == "network"
+        # Where it runs, or where it ran last; empty if that is not known.
+        self.node = node_of(pod) or self.notes.get(_STARTED_ON) or self.notes.get(SELECTED_NODE, "")
+        self.heir_of, self.is_leaving = self.notes.get(HEIR_OF, ""), LEAVING in self.notes
+        # Its name in the StatefulSet, which an heir has yet to take.
+        self.final_name = name.rpartition("-")[0] if self.heir_of else name
+        self.set_name = self.final_name.rpartition("-")[0]
+        self._read_phase()
+        self._read_pod(pod)
 
-    @property
-    def _metadata(self) -> ObjectMeta:
-        return self.claim.metadata or ObjectMeta()
+    def _read_phase(self) -> None:
+        name, _, began = self.notes.get(HANDS_OVER, self.notes.get(LEAVING, "")).partition(" ")
+        usual = Phase.LEAVING if self.is_leaving else Phase.SERVING
+        named = next((each for each in Phase if each == name), usual)
+        self.phase = Phase.HANDING_OVER if HANDS_OVER in self.notes else named
+        self.since = int(began) if began.isdecimal() else 0  # 0: the phase's start is not noted
 
-    @property
-    def uid(self) -> str:
-        """Of the claim."""
-        return self._metadata.uid or ""
-
-    @property
-    def notes(self) -> Mapping[str, str]:
-        return self._metadata.annotations or {}
-
-    @property
-    def is_deleted(self) -> bool:
-        return bool(self._metadata.deletionTimestamp)
-
-    @property
-    def is_local(self) -> bool:
-        """Its data is on its node's own disk."""
-        return self.notes.get(_DISK) == "local"
-
-    @property
-    def is_portable(self) -> bool:
-        """Its data is on a network disk. An unbound claim is neither local nor portable."""
-        return self.notes.get(_DISK) == "network"
-
-    @property
-    def home(self) -> str:
-        """The node to which it must be able to return. Empty if it has none yet."""
-        is_pinned = self.claim.spec and self.claim.spec.volumeName and not self.is_portable
-        return self.node if is_pinned or self.has_data else self.notes.get(_STARTED_ON, "")
-
-    @property
-    def is_automatic(self) -> bool:
-        return _AUTO_LABEL in (self._metadata.labels or {})
-
-    @property
-    def is_vacant(self) -> bool:
-        """An automatic chunkserver without data, which is kept for the next new node."""
-        is_gated = self.pod and self.pod.spec and self.pod.spec.schedulingGates
-        return bool(is_gated) and not (self.claim.spec and self.claim.spec.volumeName)
-
-    @property
-    def heir_of(self) -> str:
-        return self.notes.get(HEIR_OF, "")
-
-    @property
-    def final_name(self) -> str:
-        """Its name in the StatefulSet, which an heir has yet to take."""
-        return self.name.rpartition("-")[0] if self.heir_of else self.name
-
-    @property
-    def set_name(self) -> str:
-        return self.final_name.rpartition("-")[0]
+    def _read_pod(self, pod: Pod | None) -> None:
+        """A Pod that is being deleted counts as stopped."""
+        self.pod_uid, self.pod_notes = meta(pod).uid or "", marks_of(pod)
+        self.zone = self.pod_notes.get(_ZONE_LABEL, "")
+        self.is_gated = bool(pod and pod.spec and pod.spec.schedulingGates)
+        # An automatic chunkserver without data is kept for the next new node.
+        self.is_vacant = self.is_gated and not self.volume
+        status = (pod.status if pod and not meta(pod).deletionTimestamp else None) or PodStatus()
+        self.ip = status.podIP or ""
+        self.is_exempt = MAY_STOP in self.pod_notes
+        # No budget protects a Pod that is pending or terminating.
+        self.is_evictable = self.is_exempt or status.phase != "Running"
+        containers = status.containerStatuses or ()
+        self.is_running = any(each.state and each.state.running for each in containers)
+        # A chunkserver starts by opening its data. A metaserver may still wait for its cluster.
+        self.has_started = any(each.started for each in containers)
+        self.has_started |= self.is_metaserver and self.is_running
+        conditions = {each.type: each.status for each in status.conditions or ()}
+        self.is_ready = self.has_started and conditions.get("Ready") == "True"
+        self.has_data = self.is_ready if self.is_metaserver else self.has_started
+        self.is_new = not (self.has_data or _STARTED_ON in self.notes)  # no server has started
+        self.has_crashed = any(each.restartCount and not each.started for each in containers)
+        # The claim has had data, but the server's last start found it empty.
+        self.has_found_no_data = not (self.is_new or self.has_data) and any(
+            state and state.terminated and state.terminated.exitCode == _NO_DATA_EXIT_CODE
+            for each in containers
+            for state in (each.state, each.lastState)
+        )
 
     @property
     def ordinal(self) -> int:
         return int(self.final_name.rpartition("-")[2])
 
     @property
-    def has_started(self) -> bool:
-        """The server runs, and is not being deleted. A chunkserver has also opened its data."""
-        pod = self.pod
-        if not (pod and pod.metadata and pod.status) or pod.metadata.deletionTimestamp:
+    def home(self) -> str:
+        """The node to which it must be able to return. Empty if it has none yet."""
+        is_pinned = self.volume and not self.is_portable
+        return self.node if is_pinned or self.has_data else self.notes.get(_STARTED_ON, "")
+
+    @property
+    def successor_id(self) -> str:
+        """Of the metaserver that replaces this one. A repetition arrives at the same id."""
+        return str(uuid.uuid5(uuid.UUID(self.uid), "successor"))
+
+    def is_outdated(self, statefulset: StatefulSet) -> bool:
+        """The Pod's template or its claim has changed, and it is not being deleted."""
+        if not (self.pod and statefulset.status) or meta(self.pod).deletionTimestamp:
             return False
-        return any(
-            each.started or (self.is_metaserver and each.state and each.state.running)
-            for each in pod.status.containerStatuses or ()
-        )
-
-    @property
-    def has_data(self) -> bool:
-        """A metaserver counts as started while it still waits for its cluster to form."""
-        return self.is_ready if self.is_metaserver else self.has_started
-
-    @property
-    def is_new(self) -> bool:
-        """No server has started on this claim."""
-        return not (self.has_data or _STARTED_ON in self.notes)
-
-    @property
-    def has_crashed(self) -> bool:
-        statuses = self.pod.status.containerStatuses if self.pod and self.pod.status else None
-        return any(each.restartCount and not each.started for each in statuses or ())
-
-    @property
-    def has_found_no_data(self) -> bool:
-        """The claim has had data, but the server's last start found it empty."""
-        if self.is_new or self.has_data or not (self.pod and self.pod.status):
-            return False
-        return any(
-            state and state.terminated and state.terminated.exitCode == _NO_DATA_EXIT_CODE
-            for each in self.pod.status.containerStatuses or ()
-            for state in (each.state, each.lastState)
-        )
-
-    @property
-    def is_ready(self) -> bool:
-        conditions = (self.pod.status.conditions if self.pod and self.pod.status else None) or []
-        return self.has_started and any(
-            c.type == "Ready" and c.status == "True" for c in conditions
-        )
+        revision = self.pod_notes.get(REVISION if self.heir_of else "controller-revision-hash")
+        has_grown = self.pod_notes.get(GROWTH) == HAS_GROWN
+        return has_grown or revision != statefulset.status.updateRevision
 
 
 def places_of(claims: Sequence[PersistentVolumeClaim], pods: Sequence[Pod]) -> list[Place]:
     """List the claims before the Pods: no old Pod can then be taken for that of a new claim."""
-    by_name = {pod.metadata.name: pod for pod in pods if pod.metadata}
-    found = []
-    for claim in claims:
-        assert claim.metadata
-        kind, _, name = (claim.metadata.name or "").partition("-")
-        if kind == "data":
-            notes, pod = claim.metadata.annotations or {}, by_name.get(name)
-            node = pod and pod.spec and pod.spec.nodeName
-            found.append(
-                Place(
-                    name,
-                    (claim.metadata.labels or {}).get(COMPONENT_LABEL) == "metaserver",
-                    node or notes.get(_STARTED_ON) or notes.get(SELECTED_NODE, ""),
-                    claim,
-                    pod,
-                )
-            )
-    return found
+    by_name = {name_of(pod): pod for pod in pods}
+    data = {
+        name_of(each).removeprefix("data-"): each
+        for each in claims
+        if name_of(each).startswith("data-")
+    }
+    return [Place(name, claim, by_name.get(name)) for name, claim in data.items()]
 
 
 def note_starts(release: Release, places: Sequence[Place]) -> None:
@@ -184,14 +149,13 @@ def note_starts(release: Release, places: Sequence[Place]) -> None:
     for place in places:
         if place.pod:
             is_new = place.is_new and not place.is_deleted
-            annotate(release, place.pod, _MAY_FORMAT, "true" if is_new else None)
+            release.mark(place.pod, _MAY_FORMAT, "true" if is_new else None)
         if place.has_data:
-            annotate(release, place.claim, _STARTED_ON, place.node)
-        volume = place.claim.spec.volumeName if place.claim.spec else None
-        if volume and place.node and _DISK not in place.notes:
+            release.mark(place.claim, _STARTED_ON, place.node)
+        if place.volume and place.node and _DISK not in place.notes:
             with unless_gone():
-                is_local = is_tied_to(release.api.get(PersistentVolume, volume), place.node)
-                annotate(release, place.claim, _DISK, "local" if is_local else "network")
+                is_local = is_tied_to(release.api.get(PersistentVolume, place.volume), place.node)
+                release.mark(place.claim, _DISK, "local" if is_local else "network")
 
 
 def is_tied_to(volume: PersistentVolume, node: str) -> bool:
@@ -209,28 +173,3 @@ def sole_values(volume: PersistentVolume) -> dict[str, str]:
         for each in (*(term.matchExpressions or ()), *(term.matchFields or ()))
         if each.operator == "In" and each.values and len(each.values) == 1
     }
-
-
-def discard(release: Release, place: Place) -> None:
-    """Deletes the claims and the Pod. A StatefulSet then creates empty ones."""
-    claim = release.find(PersistentVolumeClaim, f"data-{place.name}")
-    if not (claim and claim.metadata and claim.metadata.uid == place.uid):
-        return
-    if log := release.find(PersistentVolumeClaim, f"log-{place.name}"):
-        release.delete_claim(log)
-    release.delete_claim(claim)
-    release.delete_pod(place.name, grace_seconds=0)
-
-
-def annotate(
-    release: Release, target: Pod | PersistentVolumeClaim, key: str, value: str | None
-) -> None:
-    assert target.metadata
-    if (target.metadata.annotations or {}).get(key) != value:
-        patch = {"metadata": {"uid": target.metadata.uid, "annotations": {key: value}}}
-        try:
-            name = target.metadata.name or ""
-            release.api.patch(type(target), name, patch, namespace=release.namespace)
-        except ApiError as error:  # unless it is gone, or another object has its name by now
-            if error.status.code != 404 and "metadata.uid" not in str(error):
-                raise

@@ -20,6 +20,7 @@ from csi_driver.operator.fitness import Plan
 from csi_driver.operator.host_directories import kept_volumes
 from csi_driver.operator.node_checks import PATIENCE_SECONDS, NodeChecks
 from csi_driver.operator.node_life import NodeState
+from csi_driver.operator.objects import marks_of, name_of, volume_of
 from csi_driver.operator.release import COMPONENT_LABEL, Release
 from curve_py.errors import ConfigError
 
@@ -59,14 +60,13 @@ def preflight(
 
 def _delete_earlier_attempts(release: Release, own_pod: str) -> None:
     """Helm keeps a failed Job for its log, and other values give the next Job another name."""
-    for metadata in (pod.metadata for pod in release.pods() if pod.metadata):
-        is_attempt = (metadata.labels or {}).get(COMPONENT_LABEL) == "preflight"
-        if is_attempt and metadata.name and metadata.name != own_pod:
-            release.delete_pod(metadata.name)
+    for pod in release.pods():
+        if marks_of(pod).get(COMPONENT_LABEL) == "preflight" and name_of(pod) != own_pod:
+            release.delete_pod(name_of(pod))
 
 
 def _exists(release: Release) -> bool:
-    if any(claim.spec and claim.spec.volumeName for claim in release.server_claims()):
+    if any(map(volume_of, release.server_claims())):
         return True
     prefix = f"data-{release.name[:40].removesuffix('-')}-metaserver-"  # as in curve.name
     return any(claim.startswith(prefix) for claim in kept_volumes(release))

@@ -7,9 +7,9 @@ and raises the Kubernetes client's errors.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import Literal, TypeVar
+from typing import Any, TypeVar
 
 from lightkube import ApiError, Client
 from lightkube.core.client import LabelSelector
@@ -17,31 +17,18 @@ from lightkube.models.core_v1 import PodSpec
 from lightkube.models.meta_v1 import ObjectMeta, OwnerReference
 from lightkube.operators import in_
 from lightkube.resources.apps_v1 import StatefulSet
+from lightkube.resources.coordination_v1 import Lease
 from lightkube.resources.core_v1 import ConfigMap, Node, PersistentVolumeClaim, Pod, Secret
+from lightkube.resources.policy_v1 import PodDisruptionBudget
+from lightkube.types import PatchType
 
 from csi_driver.operator.node_life import NodeState, state_of
-
-Component = Literal["metaserver", "chunkserver"]
+from csi_driver.operator.objects import Object, marks_of, meta, name_of
 
 INSTANCE_LABEL = "app.kubernetes.io/instance"
 COMPONENT_LABEL = "app.kubernetes.io/component"
-CLAIM_ANNOTATION, CLAIM_HAS_GROWN = "curve.storage/claim", "grown"  # on Pods (claim_growth.py)
-_ZONE_LABEL = "curve.storage/zone"
 _VALUES_ANNOTATION = "curve.storage/values-digest"
-_Named = TypeVar("_Named", ConfigMap, PersistentVolumeClaim, Secret)
-
-
-@dataclass(frozen=True, slots=True)
-class ServerPod:
-    """A place in a StatefulSet of servers. Its Pod may be missing for a moment."""
-
-    name: str
-    component: Component
-    zone: str = ""
-    node: str = ""
-    ip: str = ""
-    is_running: bool = False  # The server's container runs, and the Pod is not being deleted.
-    is_outdated: bool = False  # Its template or its claim has changed, and it is not being deleted.
+_Named = TypeVar("_Named", ConfigMap, Lease, PersistentVolumeClaim, PodDisruptionBudget, Secret)
 
 
 @contextlib.contextmanager
@@ -52,10 +39,6 @@ def unless_gone() -> Iterator[None]:
     except ApiError as error:
         if error.status.code != 404:
             raise
-
-
-class NotAppliedError(Exception):
-    """The StatefulSets are not those of this operator's revision of the release."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,14 +69,41 @@ class Release:
             name=name, namespace=self.namespace, labels=self.labels, annotations=self.annotations
         )
 
+    def owned(self, name: str, owner_name: str) -> ObjectMeta | None:
+        """For an object that is deleted with a ConfigMap of the chart; None while that is missing.
+        It is also the controller, without which `kubectl drain` refuses a Pod.
+        """
+        if not (uid := meta(self.find(ConfigMap, owner_name)).uid):
+            return None
+        metadata = self.metadata(name)
+        metadata.ownerReferences = [
+            OwnerReference("v1", "ConfigMap", owner_name, uid, controller=True)
+        ]
+        return metadata
+
     def find(self, kind: type[_Named], name: str) -> _Named | None:
         with unless_gone():
             return self.api.get(kind, name, namespace=self.namespace)
         return None
 
     def nodes(self) -> dict[str, NodeState]:
-        listed = self.api.list(Node)
-        return {node.metadata.name or "": state_of(node) for node in listed if node.metadata}
+        return {name_of(node): state_of(node) for node in self.api.list(Node)}
+
+    def patch(self, kind: Any, name: str, patch: object, *, as_merge: bool = False) -> None:
+        """Without `as_merge`, Kubernetes merges lists by their keys."""
+        style = PatchType.MERGE if as_merge else PatchType.STRATEGIC
+        self.api.patch(kind, name, patch, namespace=self.namespace, patch_type=style)
+
+    def mark(self, target: Object, key: str, value: str | None, kind: str = "annotations") -> None:
+        """Sets or removes an annotation or a label of an object in the namespace."""
+        found = meta(target)
+        if (getattr(found, kind) or {}).get(key) != value:
+            try:
+                patch = {"metadata": {"uid": found.uid, kind: {key: value}}}
+                self.patch(type(target), name_of(target), patch)
+            except ApiError as error:  # unless it is gone, or another object has its name by now
+                if error.status.code != 404 and "metadata.uid" not in str(error):
+                    raise
 
     def delete_pod(self, name: str, grace_seconds: int | None = None) -> None:
         with unless_gone():
@@ -101,12 +111,9 @@ class Release:
 
     def delete_claim(self, claim: PersistentVolumeClaim) -> None:
         """Once a claim is being deleted, its name may belong to a new one at any moment."""
-        assert claim.metadata
-        if not claim.metadata.deletionTimestamp:
+        if not meta(claim).deletionTimestamp:
             with unless_gone():
-                self.api.delete(
-                    PersistentVolumeClaim, claim.metadata.name or "", namespace=self.namespace
-                )
+                self.api.delete(PersistentVolumeClaim, name_of(claim), namespace=self.namespace)
 
     def server_claims(self) -> list[PersistentVolumeClaim]:
         servers = in_(["metaserver", "chunkserver"])
@@ -120,31 +127,15 @@ class Release:
     def statefulsets(self) -> dict[str, StatefulSet]:
         labels: LabelSelector = {**self.labels}
         listed = self.api.list(StatefulSet, namespace=self.namespace, labels=labels)
-        return {each.metadata.name or "": each for each in listed if each.metadata}
+        return {name_of(each): each for each in listed}
 
-    def server_pods(self) -> list[ServerPod]:
-        """Raises NotAppliedError while Helm is between two revisions."""
-        sets = [each for each in self.statefulsets().values() if self._is_applied(each)]
-        if len(sets) != self.statefulset_count:
-            raise NotAppliedError
-        pods = {pod.metadata.name: pod for pod in self.pods() if pod.metadata}
-        return [server for each in sets for server in _servers_of(each, pods)]
-
-    def _is_applied(self, statefulset: StatefulSet) -> bool:
-        metadata, status = statefulset.metadata, statefulset.status
-        assert metadata
-        return (
-            (metadata.annotations or {}).get(_VALUES_ANNOTATION) == self.values_digest
-            and status is not None
-            and status.observedGeneration == metadata.generation
+    def are_applied(self, statefulsets: Iterable[StatefulSet]) -> bool:
+        """They are not while Helm is between two revisions."""
+        return self.statefulset_count == sum(
+            marks_of(each).get(_VALUES_ANNOTATION) == self.values_digest
+            for each in statefulsets
+            if each.status and each.status.observedGeneration == meta(each).generation
         )
-
-
-def controlled_by(owner: ConfigMap) -> OwnerReference:
-    """The object is deleted with its owner. `kubectl drain` refuses a Pod without a controller."""
-    assert owner.metadata
-    name, uid = owner.metadata.name or "", owner.metadata.uid or ""
-    return OwnerReference("v1", "ConfigMap", name, uid, controller=True)
 
 
 def pod_spec_of(statefulset: StatefulSet) -> PodSpec:
@@ -152,32 +143,10 @@ def pod_spec_of(statefulset: StatefulSet) -> PodSpec:
     return statefulset.spec.template.spec
 
 
-def _servers_of(statefulset: StatefulSet, pods: dict[str | None, Pod]) -> list[ServerPod]:
-    assert statefulset.metadata
-    assert statefulset.spec
-    assert statefulset.status
-    kind = (statefulset.spec.selector.matchLabels or {})[COMPONENT_LABEL]
-    component: Component = "metaserver" if kind == "metaserver" else "chunkserver"
-    servers = []
-    for ordinal in range(statefulset.spec.replicas or 0):
-        name = f"{statefulset.metadata.name}-{ordinal}"
-        pod = pods.get(name)
-        if not (pod and pod.metadata and pod.spec and pod.status) or pod.metadata.deletionTimestamp:
-            servers.append(ServerPod(name, component))
-            continue
-        labels = pod.metadata.labels or {}
-        containers = pod.status.containerStatuses or []
-        is_current = labels["controller-revision-hash"] == statefulset.status.updateRevision
-        has_grown = (pod.metadata.annotations or {}).get(CLAIM_ANNOTATION) == CLAIM_HAS_GROWN
-        servers.append(
-            ServerPod(
-                name,
-                component,
-                zone=labels.get(_ZONE_LABEL, ""),
-                node=pod.spec.nodeName or "",
-                ip=pod.status.podIP or "",
-                is_running=any(each.state and each.state.running for each in containers),
-                is_outdated=has_grown or not is_current,
-            )
-        )
-    return servers
+def pod_names(statefulsets: Iterable[StatefulSet], component: str = "") -> set[str]:
+    return {
+        f"{name_of(each)}-{ordinal}"
+        for each in statefulsets
+        if component in ("", (each.spec.selector.matchLabels or {})[COMPONENT_LABEL])
+        for ordinal in range(each.spec.replicas or 0)
+    }

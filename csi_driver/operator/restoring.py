@@ -10,16 +10,14 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from lightkube.resources.core_v1 import ConfigMap
-
-from csi_driver.operator.founding import RESTORING, is_formed
+from csi_driver.operator.founding import RESTORING, Record, is_formed
 from csi_driver.operator.node_life import Life, life_of
-from csi_driver.operator.places import Place, discard, places_of
+from csi_driver.operator.places import Place, places_of
 from csi_driver.operator.release import Release
-from csi_driver.operator.replacing.successors import successor_of
+from csi_driver.operator.servers.executor import discard
 from curve_py import clock
 from curve_py.errors import ConflictError, CurveError, CurveTimeoutError
 from curve_py.proto import restore_pb2 as pb
@@ -35,12 +33,11 @@ class Restore:
     release: Release
     client: MetaClient
     addresses: Sequence[str]
-    record_name: str
-    metaserver_ids: Sequence[str]  # the chart's, in the order of `addresses`
+    record: Record
     note: Callable[[str], None]
 
     def run(self, request: pb.RestoreMetadataRequest, accept_loss: bool) -> pb.RestoreReport:
-        record = self.release.find(ConfigMap, self.record_name)
+        record = self.record.read()
         if not (record and is_formed(record)):
             raise ConflictError(
                 "This installation has formed no cluster.",
@@ -49,7 +46,7 @@ class Restore:
             )
         places, nodes = self._places(), self._nodes()
         listed = (record.data or {}).get(RESTORING, "").split()
-        is_begun = bool(listed) and any(p.is_new or successor_of(p) in listed for p in places)
+        is_begun = bool(listed) and any(p.is_new or p.successor_id in listed for p in places)
         if not is_begun and (live := [node for node in nodes if not node.awaits_restore]):
             raise ConflictError(
                 f"The metaserver {live[0].grpc_address} runs, and its log is newer than any copy.",
@@ -58,18 +55,18 @@ class Restore:
         if not (is_begun or nodes):
             if not accept_loss:
                 self._check_are_lost(places)
-            new = {self.metaserver_ids[each.ordinal]: successor_of(each) for each in places}
-            if len(new) < len(self.metaserver_ids):
+            new = {self.record.metaserver_ids[each.ordinal]: each.successor_id for each in places}
+            if len(new) < len(self.record.metaserver_ids):
                 raise ConflictError("Not every metaserver has a claim.", "Repeat the command.")
             listed = list(new.values())
-            self._patch({**new, RESTORING: "\n".join(listed)})
-        for place in (each for each in places if successor_of(each) in listed):
+            self.record.patch({"data": {**new, RESTORING: "\n".join(listed)}})
+        for place in (each for each in places if each.successor_id in listed):
             self.note(f"{place.name} starts with an empty claim.")
             discard(self.release, place)
         self._await_leader()
         report: pb.RestoreReport = self.client.call("RestoreMetadata", request)
         if len(self._nodes()) == len(self.addresses):  # else one has yet to start
-            self._patch({RESTORING: None})
+            self.record.patch({"data": {RESTORING: None}})
         return report
 
     def _places(self) -> list[Place]:
@@ -105,7 +102,3 @@ class Restore:
                 f"The new metaservers have no leader after {START_SECONDS:g} s.",
                 "See `kubectl describe pod` for each, and repeat the command.",
             )
-
-    def _patch(self, entries: Mapping[str, str | None]) -> None:
-        api, namespace = self.release.api, self.release.namespace
-        api.patch(ConfigMap, self.record_name, {"data": entries}, namespace=namespace)

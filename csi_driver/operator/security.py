@@ -21,11 +21,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from lightkube import ApiError
-from lightkube.resources.core_v1 import ConfigMap, Pod, Secret
+from lightkube.resources.core_v1 import Secret
 
 from csi_driver.operator.founding import Founding
 from csi_driver.operator.host_directories import earlier_volumes, kept_volumes
 from csi_driver.operator.keyring_plan import Kept, Wanted, planned
+from csi_driver.operator.objects import marks_of, name_of
 from csi_driver.operator.release import Release
 from curve_py.access import steps
 from curve_py.access.certificates import load_authority
@@ -58,9 +59,9 @@ class Security:
     def publish(self) -> Keyring:
         """Creates the keyring if the cluster has none, and gives all Pods their part of it."""
         keyring = self._read()[0].keyring
-        record = self.founding.record()
-        if keyring.generation and record and not _annotation(record, _HAS_KEYRING):
-            self._annotate(record, _HAS_KEYRING, "true")
+        record = self.founding.record.read()
+        if keyring.generation and record:
+            self.release.mark(record, _HAS_KEYRING, "true")
         trusted = keyring.trusted
         public = {TRUSTED_ITEM: trusted} if trusted else {SECRET_ITEM: keyring.secret.hex()}
         found = self.release.find(Secret, self.clients_secret)
@@ -100,8 +101,7 @@ class Security:
 
     def _create(self) -> Secret:
         founding, wanted = self.founding, self.wanted
-        record = founding.record()
-        if record and _annotation(record, _HAS_KEYRING):
+        if _HAS_KEYRING in marks_of(record := founding.record.read()):
             raise ConfigError(
                 f"The Secret {self.keyring_secret} is missing, and the cluster needs its content.",
                 _RESTORE,
@@ -109,7 +109,7 @@ class Security:
         is_new = not record and not self.release.find(Secret, founding.secret_name)
         volumes = kept_volumes(self.release) if is_new else {}
         if earlier := earlier_volumes(volumes, self.release.server_claims()):
-            names = " ".join(sorted(v.metadata.name or "" for v in earlier.values() if v.metadata))
+            names = " ".join(sorted(map(name_of, earlier.values())))
             raise ConfigError(
                 f"The volumes of an earlier installation exist, and its Secret "
                 f"{self.keyring_secret} is missing.",
@@ -165,20 +165,9 @@ class Security:
         for pod in self.release.pods():
             assert pod.spec
             for volume in pod.spec.volumes or ():
-                mark = by_volume.get(volume.name)
-                if mark and mark != _annotation(pod, _REFRESHED):
-                    with contextlib.suppress(ApiError):  # The Pod may be gone.
-                        self._annotate(pod, _REFRESHED, mark)
-
-    def _annotate(self, target: ConfigMap | Pod, key: str, value: str) -> None:
-        assert target.metadata
-        name, patch = target.metadata.name or "", {"metadata": {"annotations": {key: value}}}
-        self.release.api.patch(type(target), name, patch, namespace=self.release.namespace)
-
-
-def _annotation(source: ConfigMap | Pod, key: str) -> str | None:
-    assert source.metadata
-    return (source.metadata.annotations or {}).get(key)
+                if mark := by_volume.get(volume.name):
+                    with contextlib.suppress(ApiError):
+                        self.release.mark(pod, _REFRESHED, mark)
 
 
 def secret_items(secret: Secret) -> dict[str, str]:

@@ -12,15 +12,13 @@ from http import HTTPStatus
 from lightkube import ApiError
 from lightkube.resources.core_v1 import ConfigMap
 
-from csi_driver.operator.release import Release, controlled_by
+from csi_driver.operator.release import Release
 
 
 def create_uninstall_guard(release: Release, name: str, owner_name: str) -> bool:
     """Returns whether it exists. It is deleted with `owner_name`, a ConfigMap of the chart."""
-    if not (owner := release.find(ConfigMap, owner_name)):
+    if not (metadata := release.owned(name, owner_name)):
         return False
-    metadata = release.metadata(name)
-    metadata.ownerReferences = [controlled_by(owner)]
     try:
         release.api.create(ConfigMap(metadata=metadata))
     except ApiError as error:

@@ -13,6 +13,7 @@ import logging
 from lightkube import ApiError
 from lightkube.resources.core_v1 import Node, Pod
 
+from csi_driver.operator.objects import meta, name_of, node_of
 from csi_driver.operator.release import Release
 from curve_py.access.pod_keys import NODE_PREFIX, POD_PREFIX, pod_key_name
 from curve_py.client.access import keys
@@ -30,10 +31,9 @@ def delete_unused_keys(release: Release, client: MetaClient) -> None:
     if not (pods := list(release.api.list(Pod, namespace=release.namespace))):
         return
     for pod in pods:
-        if pod.metadata and pod.spec:
-            of_node = f"{NODE_PREFIX}{pod.spec.nodeName}"
-            of_pod = pod_key_name(pod.metadata.name or "", pod.metadata.uid or "")
-            (barred if of_node in revoked else used).update((of_pod, of_node))
+        of_node = f"{NODE_PREFIX}{node_of(pod)}"
+        of_pod = pod_key_name(name_of(pod), meta(pod).uid or "")
+        (barred if of_node in revoked else used).update((of_pod, of_node))
     for key in (each for each in known if each.name not in used):
         is_of_node = key.name == NODE_PREFIX + key.subject and not key.revoked_at_ms
         if key.name.startswith(POD_PREFIX) or (is_of_node and _is_gone(release, key.subject)):

@@ -12,6 +12,7 @@ from lightkube import Client
 from lightkube.models.core_v1 import Volume
 from lightkube.resources.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 
+from csi_driver.operator.objects import has_ended, meta, name_of, volume_of
 from csi_driver.operator.release import unless_gone
 
 
@@ -22,23 +23,20 @@ class Workloads:
 
     def pods_on(self, node: str) -> Iterator[Pod]:
         """Those that have not finished."""
-        for pod in self.api.list(Pod, namespace="*", fields={"spec.nodeName": node}):
-            if not (pod.status and pod.status.phase in ("Succeeded", "Failed")):
-                yield pod
+        listed = self.api.list(Pod, namespace="*", fields={"spec.nodeName": node})
+        return (pod for pod in listed if not has_ended(pod))
 
     def handle_of(self, pod: Pod, volume: Volume) -> str:
         """Empty unless it is a volume of Curve."""
-        assert pod.metadata
         if claim := volume.persistentVolumeClaim:
             name = claim.claimName
         elif volume.ephemeral:
-            name = f"{pod.metadata.name}-{volume.name}"
+            name = f"{meta(pod).name}-{volume.name}"
         else:
             return ""
         with unless_gone():
-            namespace = pod.metadata.namespace or ""
-            spec = self.api.get(PersistentVolumeClaim, name, namespace=namespace).spec
-            return self.handle_of_volume(spec.volumeName if spec else None)
+            found = self.api.get(PersistentVolumeClaim, name, namespace=meta(pod).namespace or "")
+            return self.handle_of_volume(volume_of(found))
         return ""
 
     def handle_of_volume(self, name: str | None) -> str:
@@ -50,9 +48,7 @@ class Workloads:
 
     def delete(self, pod: Pod, grace_seconds: int | None = None) -> None:
         """A StatefulSet gives the Pod's successor the same name."""
-        assert pod.metadata
-        name, namespace = pod.metadata.name or "", pod.metadata.namespace or ""
+        name, namespace = name_of(pod), meta(pod).namespace or ""
         with unless_gone():
-            found = self.api.get(Pod, name, namespace=namespace).metadata
-            if found and found.uid == pod.metadata.uid:
+            if meta(self.api.get(Pod, name, namespace=namespace)).uid == meta(pod).uid:
                 self.api.delete(Pod, name, namespace=namespace, grace_period=grace_seconds)

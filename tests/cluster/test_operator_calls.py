@@ -5,7 +5,6 @@ import json
 import pytest
 from harness.wait import eventually
 
-from csi_driver.operator.catch_up import wait_until_caught_up
 from csi_driver.operator.founding import HAS_LOG, ask_token
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import MetaClient
@@ -22,14 +21,6 @@ def addresses(cluster):
 def client(cluster, addresses):
     with MetaClient(addresses, load_secret(cluster.directory / "secret")) as client:
         yield client
-
-
-def test_the_wait_for_all_replicas_ends(cluster, client, addresses):
-    cluster.crash("chunkserver-1")
-    cluster.launch("chunkserver-1")
-    wait_until_caught_up(addresses, client.credential)
-    stores = client.call("ListChunkservers", pb.ListChunkserversRequest()).chunkservers
-    assert cluster.pid("chunkserver-1") in {each.pid for each in stores}
 
 
 def test_a_metaserver_that_runs_offers_no_founding_token(client, addresses):

@@ -8,11 +8,8 @@ from functools import partial
 import pytest
 from harness.cluster import RunningCluster
 from harness.wait import TEST_SECONDS, eventually
-from lightkube.resources.core_v1 import Pod
 
-from csi_driver.operator import catch_up, drains, rollout
-from csi_driver.operator.places import Place
-from csi_driver.operator.release import Release, ServerPod
+from csi_driver.operator.servers.leader import DRAIN, ROLLOUT, Metaservers
 from curve_py.client.chunkservers import stops
 from curve_py.client.core.calls import run
 from curve_py.errors import ConflictError, CurveTimeoutError
@@ -69,32 +66,6 @@ class Services:
             {"name": n, "outdated": n not in self.restarts, "ready": True} for n in self._names
         ]
         return host_pb2.HostReport(services=found)
-
-
-class Kubernetes:
-    """Stands in for the API. The servers with one number are on the node of that name."""
-
-    def __init__(self, names):
-        self.budget, self.labels = 0, {name: {} for name in names}
-
-    def get(self, kind, *_, **__):
-        return kind.from_dict({"spec": {"maxUnavailable": self.budget}})
-
-    def patch(self, kind, name, patch, **_):
-        if kind is Pod:
-            self.labels[name] = {k: v for k, v in patch["metadata"]["labels"].items() if v}
-        else:
-            self.budget = patch["spec"]["maxUnavailable"]
-
-    def places(self, stopped):
-        container = {"name": "", "image": "", "imageID": "", "ready": True, "restartCount": 0}
-        for name, labels in self.labels.items():
-            status = {
-                "containerStatuses": [container | {"started": name not in stopped}],
-                "conditions": [{"type": "Ready", "status": "True"}],
-            }
-            pod = Pod.from_dict({"metadata": {"labels": labels}, "status": status})
-            yield Place(name, name not in STORES, name[-1], None, pod)
 
 
 @pytest.fixture(scope="module")
@@ -158,46 +129,28 @@ def test_a_person_takes_a_maintenance_over_and_keeps_it(site):
     site.client.end_maintenance([taken.store_id])
 
 
-def test_a_rollout_and_a_drain_exclude_each_other(site, monkeypatch):
-    client = site.client.client
-    view = eventually(lambda: catch_up.look(client), retry_on=ConflictError)
-    named = {site.server(name): name for name in site.names}  # here all have one host name
-    assert view.pods.keys() == named.keys()
-    view.pods, view.up = named, set(STORES)
-    monkeypatch.setattr(rollout, "look", lambda _: view)
-    outdated = partial(ServerPod, component="chunkserver", is_running=True, is_outdated=True)
-    pods = [outdated(name, node=name[-1]) for name in STORES]
-    roll = partial(rollout.next_to_restart, pods, client)
-    monkeypatch.setattr(drains, "look", lambda _: view)
-    api = Kubernetes(site.names)
-    keeper = drains.Drains(Release(api, "", "", "", 0), "budget")
+def test_the_operator_has_one_turn_for_its_rollout_and_its_drains(site):
+    operator = Metaservers(site.client, [site.server(f"metaserver-{n}") for n in (1, 2, 3)])
+    seen = eventually(operator.look, holds=lambda leader: leader.is_informed)
+    assert [seen.member(ordinal).grpc_address for ordinal in range(3)] == operator.addresses
+    assert not operator.has_only_copy(seen, "another node")
 
-    def drain(*stopped):
-        """Node 2 is cordoned. Returns the budget, and the running Pods that are exempt."""
-        keeper.update(client, api.places(stopped), {"2"})
-        exempt = {name for name, labels in api.labels.items() if labels}
-        return api.budget, exempt - {*stopped}
+    def take(holder, *names, leaving=()):
+        operator.take_turn(holder, set(map(site.server, names)), set(map(site.server, leaving)))
+        return True
 
-    eventually(drain, holds=lambda found: found == (1, set()))
-    assert drain("metaserver-3") == (0, set())  # that Pod is being deleted, and still answers
-    eventually(lambda: drain("metaserver-2") == (0, {TWO}))
-    with pytest.raises(ConflictError, match=catch_up.DRAIN):
-        roll()
-    eventually(drain, holds=lambda found: found == (1, set()))
-    [chosen] = eventually(roll, retry_on=ConflictError)
-    way = rollout.RightOfWay()
-    way.give([chosen], {"another node"}, client)
-    way.wait()
-    assert drain() == (0, set())
-
-    for step in (partial(way.give, [chosen], {chosen.node}, client), way.wait):
-        with pytest.raises(ConflictError, match="A drain may evict"):
-            step()
-    eventually(drain, holds=lambda found: found == (1, set()))
-    eventually(roll, retry_on=ConflictError)
-    way.give([chosen], {chosen.node}, client)  # no drain has come
-    assert drain() == (0, set())
-    site.end(catch_up.ROLLOUT)
+    eventually(partial(take, ROLLOUT, ONE), retry_on=ConflictError)
+    assert site.resting() == [ONE]
+    with pytest.raises(ConflictError, match="is being stopped"):
+        take(DRAIN, TWO, leaving=[ONE])
+    eventually(partial(take, DRAIN, TWO, "metaserver-2"), retry_on=ConflictError)
+    assert site.resting() == []
+    with pytest.raises(ConflictError, match=DRAIN):
+        site.ask("a person", THREE)
+    eventually(partial(take, ROLLOUT, THREE), retry_on=ConflictError)
+    eventually(partial(take, DRAIN), retry_on=ConflictError)  # any one server may stop
+    assert site.resting() == []
+    eventually(lambda: operator.check_caught_up() is None, retry_on=ConflictError)
 
 
 def test_a_turn_outlasts_its_leader_and_bars_all_others(site):

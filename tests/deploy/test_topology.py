@@ -133,10 +133,6 @@ def test_a_chunkserver_beside_clients_has_two_capabilities_and_formats_only_once
     assert {"name": "CURVE_FORMAT_ONCE", "value": "true"} in pod["containers"][0]["env"]
 
 
-def test_the_embedded_python_script_compiles(zoned):
-    assert compile(scripts(zoned)["whole.py"], "whole.py", "exec").co_names
-
-
 def test_a_new_limit_of_volumes_restarts_the_node_plugins_and_no_agent():
     before, after = render(), render({"csi": {"volumesMax": 3}})
     changed = {

@@ -31,6 +31,10 @@ def events(workload, name):
     return workload.kubectl("get", "events", f"--field-selector=involvedObject.name={name}")
 
 
+def await_whole(bed):
+    eventually_on_bed(lambda: not cluster_status(bed)["copysets_degraded"], "all replicas")
+
+
 def test_one_command_gives_a_cluster_on_three_nodes(curve):
     for component in ("metaserver", "chunkserver"):
         assert sorted(each["spec"]["nodeName"] for each in pods_of(curve, component)) == curve.nodes
@@ -38,7 +42,7 @@ def test_one_command_gives_a_cluster_on_three_nodes(curve):
     assert curve.get("secret", "curve-keyring", "-n", NAMESPACE)["data"]["keyring"]
     assert curve.kubectl(*IN_METASERVER, "id", "-G").split() == ["7100"]
     assert curve.kubectl(*IN_METASERVER, "ls", "/data").split() == ["meta"]  # The token is spent.
-    curve.kubectl(*IN_METASERVER, "python", "/etc/curve/config/whole.py")
+    await_whole(curve)
 
 
 def test_claims_grow_and_move_and_the_system_is_upgraded_under_them(curve, workload):
@@ -175,7 +179,7 @@ def test_a_metaserver_with_a_new_disk_joins(curve):
         curve.kubectl("delete", "pod", name, "-n", NAMESPACE)
         ready = ("wait", "--for=condition=Ready", f"pod/{name}", "-n", NAMESPACE)
         eventually_on_bed(lambda ready=ready: curve.kubectl(*ready), name)
-    curve.kubectl(*IN_METASERVER, "python", "/etc/curve/config/whole.py")
+    await_whole(curve)
 
 
 def test_an_uninstall_leaves_nothing_running_and_keeps_the_data(curve, workload, tmp_path):

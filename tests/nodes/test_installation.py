@@ -171,7 +171,6 @@ def test_local_disks_of_managed_nodes_need_consent_and_can_be_left(bed):
     assert not bed.api.get("configmaps", "curve-founding")
 
     ours = ("secret,pv,pvc", "-l", "app.kubernetes.io/instance=curve")
-    bed.kubectl("annotate", *ours, f"{SYNC_OPTIONS}-")  # as an earlier version has left them
     bed.install({"acceptLocalDisks": True}, "--take-ownership", "--wait")
     assert not told(bed, "data_on_managed_nodes")
     kept = json.loads(bed.kubectl("get", *ours, "-o=json"))["items"]

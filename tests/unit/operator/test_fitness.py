@@ -10,6 +10,7 @@ from csi_driver.operator import fitness, managed_nodes, node_probe
 from csi_driver.operator.fitness import Need, Plan, Verdict
 from csi_driver.operator.node_life import NodeState
 from csi_driver.operator.places import Place
+from csi_driver.operator.release import COMPONENT_LABEL
 from curve_py.errors import ConflictError
 
 PLAN = Plan("x", {}, [Need("metaservers", "servers", 3, PodSpec([]), True)])
@@ -131,7 +132,9 @@ def test_an_accident_of_the_pod_is_no_verdict(state):
 def place(volume="v", **notes):
     notes = {f"curve.storage/{key.replace('_', '-')}": value for key, value in notes.items()}
     claim = {"metadata": {"annotations": notes}, "spec": {"volumeName": volume}}
-    return Place("server", True, "a", PersistentVolumeClaim.from_dict(claim), None)
+    claim["metadata"]["labels"] = {COMPONENT_LABEL: "metaserver"}
+    pod = Pod.from_dict({"spec": {"containers": [], "nodeName": "a"}})
+    return Place("server", PersistentVolumeClaim.from_dict(claim), pod)
 
 
 def test_a_stopped_server_keeps_the_node_that_it_needs():
@@ -145,7 +148,10 @@ def test_only_a_metaserver_counts_as_started_before_its_startup_probe_passes(is_
     container = {"name": "", "image": "", "imageID": "", "ready": False, "restartCount": 0}
     container |= {"started": False, "state": {"running": {}}}
     pod = Pod.from_dict({"metadata": {}, "status": {"containerStatuses": [container]}})
-    waiting = Place("server", is_metaserver, "a", PersistentVolumeClaim(), pod)
+    labels = {COMPONENT_LABEL: "metaserver" if is_metaserver else "chunkserver"}
+    waiting = Place(
+        "server", PersistentVolumeClaim.from_dict({"metadata": {"labels": labels}}), pod
+    )
     assert waiting.has_started == is_metaserver
     assert waiting.is_new
 

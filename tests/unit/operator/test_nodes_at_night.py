@@ -1,30 +1,16 @@
 """Which servers a drain may stop, and which nodes can take a server."""
 
+from dataclasses import replace
+
 import pytest
 from lightkube.models.core_v1 import PodSpec, Taint
-from lightkube.resources.core_v1 import Node, PersistentVolumeClaim, Pod
+from lightkube.resources.core_v1 import Node
+from unit.operator.scenes import NOW, place, scene
 
 from csi_driver.operator.auto_stores import AutoSet, free_nodes
-from csi_driver.operator.drains import exempt_pods
 from csi_driver.operator.node_life import NodeState, admits, state_of
-from csi_driver.operator.places import Place
-
-RUNNING = {
-    "containerStatuses": [
-        {"name": "", "image": "", "imageID": "", "ready": True, "restartCount": 0, "started": True}
-    ],
-    "conditions": [{"type": "Ready", "status": "True"}],
-}
-
-
-def places(stopped=""):
-    """Each node a, b and c has the servers 1 and 2."""
-    pod = Pod.from_dict({"metadata": {}, "status": RUNNING})
-    names = [node + number for node in "abc" for number in "12"]
-    return [
-        Place(name, False, name[0], PersistentVolumeClaim(), None if name in stopped else pod)
-        for name in names
-    ]
+from csi_driver.operator.servers.planner import make_plan
+from csi_driver.operator.servers.snapshot import Leader
 
 
 @pytest.mark.parametrize(
@@ -41,19 +27,22 @@ def places(stopped=""):
     ],
 )
 def test_a_drain_stops_one_node_that_can_be_spared(stopped, cordoned, spare, exempt):
-    def ask(pods, leaving):
-        assert leaving == set(stopped.split())
-        return all(pod[0] in spare for pod in pods)
-
-    found = exempt_pods(places(stopped), set(cordoned), None if spare is None else ask)
-    assert found == set(exempt.split())
+    """Each node a, b and c has the servers 1 and 2. The leader can do without those in `spare`."""
+    names = [node + number for node in "abc" for number in "12"]
+    places = [place(name[0], name, runs=name not in stopped) for name in names]
+    seen = scene(places, **{node: NodeState(is_cordoned=node in cordoned) for node in "abc"})
+    leader = None if spare is None else Leader([], [], [], [3])
+    plan = make_plan(replace(seen, leader=leader), {}, NOW)
+    granted = next((each.places for each in plan.offers if each.subject in spare), ())
+    assert plan.evictable | {each.name for each in granted} == set(exempt.split())
 
 
 @pytest.mark.parametrize(("per_node", "expected"), [(1, "d"), (2, "dd"), (3, "abcddd")])
 def test_a_node_gets_the_stores_that_it_lacks(per_node, expected):
     nodes = {name: NodeState() for name in "abcd"}
     nodes["gpu"] = NodeState(taints=[Taint("NoSchedule", "gpu")])
-    assert free_nodes(AutoSet("auto", {}, per_node), PodSpec([]), nodes, places()) == list(expected)
+    places = [place(node, node + number) for node in "abc" for number in "12"]
+    assert free_nodes(AutoSet("auto", {}, per_node), PodSpec([]), nodes, places) == list(expected)
 
 
 @pytest.mark.parametrize(
@@ -71,7 +60,7 @@ def test_only_a_node_that_admits_the_pod_counts_as_free(asks, fits):
     node = {
         "metadata": {"labels": {"zone": "a"}},
         "spec": {"taints": [{"key": "role", "value": "disks", "effect": "NoSchedule"}]},
-        "status": {"conditions": RUNNING["conditions"]},
+        "status": {"conditions": [{"type": "Ready", "status": "True"}]},
     }
     assert (
         admits(state_of(Node.from_dict(node)), PodSpec.from_dict({"containers": [], **asks}))

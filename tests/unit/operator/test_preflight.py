@@ -16,7 +16,7 @@ from curve_py.errors import ConfigError
 
 
 def pod(name, component, owner="job"):
-    owners = [OwnerReference("v1", "Pod", owner, "uid")]
+    owners = [OwnerReference("v1", "Pod", owner, "uid", controller=True)]
     labels = {COMPONENT_LABEL: component}
     return Pod(metadata=ObjectMeta(name=name, labels=labels, ownerReferences=owners))
 

@@ -5,28 +5,31 @@ from unittest.mock import Mock
 
 import pytest
 from lightkube.models.core_v1 import PodSpec, Taint
-from lightkube.resources.core_v1 import Node, PersistentVolume, PersistentVolumeClaim, Pod
+from lightkube.resources.core_v1 import Node, PersistentVolume, PersistentVolumeClaim
+from unit.operator.scenes import NOW, place, scene, uid_of
 
 from csi_driver.operator.auto_stores import AutoSet, free_nodes
 from csi_driver.operator.claim_growth import ClaimGrowth
 from csi_driver.operator.node_life import SURGE_SECONDS, Life, NodeState, life_of, state_of
 from csi_driver.operator.places import (
     BOOT,
+    GROWTH,
+    HANDS_OVER,
     HEIR_OF,
     LEAVING,
     MACHINE,
     OFFERED_NODES,
     STORE,
+    Phase,
     Place,
     is_tied_to,
 )
-from csi_driver.operator.plans import server_pods
-from csi_driver.operator.release import CLAIM_ANNOTATION
-from csi_driver.operator.replacing import duty, timers
-from csi_driver.operator.replacing.duty import Outcome
-from csi_driver.operator.replacing.plan import Fate, Scene
+from csi_driver.operator.servers.keeper import Keeper
+from csi_driver.operator.servers.plan import Plan
+from csi_driver.operator.servers.planner import _overdue, make_plan
+from csi_driver.operator.servers.snapshot import Fate
+from curve_py import clock
 
-NOW = 100_000.0
 SERVING, CORDONED = NodeState(machine="old"), NodeState(is_cordoned=True)
 UNKNOWN = NodeState(ready="Unknown")
 DISRUPTED = NodeState(taints=[Taint("NoSchedule", "karpenter.sh/disrupted")])
@@ -76,21 +79,6 @@ def test_the_life_of_a_node(node, other, is_heard, life):
 )
 def test_a_label_overrides_the_provider(labels, manager):
     assert state_of(Node.from_dict({"metadata": {"labels": labels}})).manager == manager
-
-
-def place(node, uid="own", notes=(), exit_code=0, runs=False):
-    usual = {"curve.storage/disk": "local", "curve.storage/started-on": node, MACHINE: "old"}
-    metadata = {"uid": uid, "annotations": usual | dict(notes)}
-    container = {"name": "", "image": "", "imageID": "", "ready": False, "restartCount": 1}
-    container |= {"started": runs, "lastState": {"terminated": {"exitCode": exit_code}}}
-    pod = Pod.from_dict({"metadata": {}, "status": {"containerStatuses": [container]}})
-    return Place(uid, False, node, PersistentVolumeClaim.from_dict({"metadata": metadata}), pod)
-
-
-def scene(places, overdue=(), **nodes):
-    nodes = {name: node for name, node in nodes.items() if node}
-    lives = {each.node: life_of(each.node, nodes, False, NOW) for each in places if each.node}
-    return Scene(places, nodes, lives, set(overdue))
 
 
 @pytest.mark.parametrize(
@@ -158,14 +146,14 @@ def test_a_deleted_node_is_given_up_when_it_is_overdue_or_a_provider_waits():
         ([None, None, None, False], [False] * 4),
     ],
 )
-def test_only_a_sign_of_life_restarts_the_wait_for_a_deleted_node(answers, overdue, monkeypatch):
+def test_only_a_sign_of_life_restarts_the_wait_for_a_deleted_node(answers, overdue):
     """The passes are 100 s apart. None is a call that has timed out."""
-    replacements, found = duty.Replacements(Mock(), Mock(), Mock(), 300), []
+    since, found = {}, []
     for number, answer in enumerate(answers):
-        monkeypatch.setattr(timers, "time", Mock(monotonic=lambda n=number: 100 * n))
-        monkeypatch.setattr(duty, "heard_nodes", lambda *_, a=answer: {"a": a})
-        replacements._timers.next_pass()
-        found.append("a" in replacements._scene([place("a")], {"b": SERVING}).overdue)
+        lives = {"a": life_of("a", {}, answer, NOW)}
+        seen = replace(scene([place("a")]), lives=lives, unsure={"a"} if answer is None else set())
+        since = make_plan(seen, since, 100 * number).since
+        found.append(_overdue(seen, Plan(100 * number, since)) == {"a"})
     assert found == overdue
 
 
@@ -180,9 +168,22 @@ def test_a_growth_that_the_driver_has_given_up_is_not_awaited(state, is_awaited)
     spec = {"resources": {"requests": {"storage": "2Gi"}}}
     claim = PersistentVolumeClaim.from_dict({"metadata": {}, "spec": spec, "status": status})
     release = Mock()
-    assert bool(ClaimGrowth(release, "2Gi").tend([replace(place("a"), claim=claim)])) == is_awaited
+    assert bool(ClaimGrowth(release, "2Gi").tend([Place("c-0", claim, None)])) == is_awaited
     events = [call.args[0].message for call in release.api.create.call_args_list]
     assert [each.endswith("big") for each in events] == [True] * (not is_awaited)
+
+
+@pytest.mark.parametrize(
+    ("notes", "phase", "since"),
+    [
+        ({}, Phase.SERVING, 0),
+        ({LEAVING: "copying 1700000000"}, Phase.COPYING, 1700000000),
+        ({LEAVING: "true"}, Phase.LEAVING, 0),  # as the previous release writes them
+        ({HANDS_OVER: "true"}, Phase.HANDING_OVER, 0),
+    ],
+)
+def test_a_claim_has_its_phase(notes, phase, since):
+    assert (place("a", notes=notes).phase, place("a", notes=notes).since) == (phase, since)
 
 
 def test_an_only_copy_leaves_at_any_drain_of_a_managed_node():
@@ -195,8 +196,8 @@ def test_an_only_copy_leaves_at_any_drain_of_a_managed_node():
 def test_an_only_copy_on_any_nodes_own_disk_is_at_stake(node):
     own, portable = place("a"), place("a", "portable", {"curve.storage/disk": "network"})
     seen = scene([own, portable, place("deleted", "other")], a=node)
-    assert seen.at_stake(has_one_replica=True, has_one_metaserver=False) == [own]
-    assert seen.at_stake(has_one_replica=False, has_one_metaserver=True) == []
+    assert replace(seen, replica_counts=[3, 1]).at_stake == [own]
+    assert replace(seen, metaserver_count=1).at_stake == []
 
 
 @pytest.mark.parametrize(
@@ -214,16 +215,16 @@ def test_an_only_copy_on_any_nodes_own_disk_is_at_stake(node):
 def test_where_a_store_may_go(stores, nodes, may_crowd, offered):
     places = [place(node, str(number)) for number, node in enumerate(stores)]
     found = scene(places, **dict.fromkeys(nodes, SERVING))
-    assert found.nodes_for_store(places[0], PodSpec([]), 3, may_crowd) == list(offered)
+    assert found.nodes_for_store(places[0], may_crowd) == list(offered)
 
 
 @pytest.mark.parametrize("scheduled_on", ["", "new"])
 def test_a_new_node_takes_the_stores_of_only_one_old_node(scheduled_on):
-    heir = place(scheduled_on, "heir", {HEIR_OF: "a1", OFFERED_NODES: "new"})
+    heir = place(scheduled_on, "heir", {HEIR_OF: uid_of("a1"), OFFERED_NODES: "new"})
     places = [place("a", "a1"), sibling := place("a", "a2"), other := place("b", "b1"), heir]
     found = scene(places, a=DISRUPTED, b=DISRUPTED, new=SERVING)
-    assert found.nodes_for_store(sibling, PodSpec([]), 3) == ["new"]
-    assert found.nodes_for_store(other, PodSpec([]), 3) == []
+    assert found.nodes_for_store(sibling) == ["new"]
+    assert found.nodes_for_store(other) == []
 
 
 @pytest.mark.parametrize(
@@ -259,17 +260,20 @@ def test_an_automatic_store_that_took_its_disk_along_is_not_added_again():
     ],
 )
 def test_only_a_replacement_that_will_begin_is_announced(own, life, after_seconds, when):
-    seen = Scene([own], {"b": UNKNOWN}, {own.node: life})
+    seen = scene([own], b=UNKNOWN)
+    seen = replace(seen, lives={own.node: life}, replace_after_seconds=after_seconds)
     text = f"begins to replace this server {when}, unless that node registers again"
-    assert seen.forecast(own, after_seconds, gone_seconds=100) == (when and text)
+    assert seen.forecast(own, gone_seconds=100) == (when and text)
 
 
 def test_the_report_has_each_pod_with_only_its_own_plans():
-    growing, restarted, lost = (place("a", name, {STORE: f"id-{name}"}) for name in "grl")
-    growing.pod.metadata.annotations = {CLAIM_ANNOTATION: "growing"}
-    metaserver = replace(place("a", "curve-metaserver-1"), is_metaserver=True)
-    replacing = Outcome(plans={"l": "replaces it"}, lost={"l"})
-    pods = server_pods([growing, restarted, lost, metaserver], {1: ["m"]}, replacing, {"r"})
-    assert [list(each.server_ids) for each in pods] == [["id-g"], ["id-r"], ["id-l"], ["m"]]
+    marks = {"g": {GROWTH: "growing"}, "r": {}, "l": {}}
+    places = [place("a", n, {STORE: f"id-{n}"}, pod_labels=marks[n]) for n in marks]
+    keeper = Keeper(None, None, Mock(metaserver_ids=["", "m"]), "", None, None)
+    keeper.seen = replace(scene([*places, place("a", "m-1")]), successors={1: "next"})
+    keeper.plan = Plan(NOW, {}, intentions={"l": "replaces it"}, lost={"l"})
+    keeper._restarted = {"r": clock.monotonic()}
+    pods = keeper.server_pods()
+    assert [list(each.server_ids) for each in pods] == [["id-g"], ["id-r"], ["id-l"], ["m", "next"]]
     plans = [[field.name for field, _ in each.ListFields()][3:] for each in pods]
     assert plans == [["growth"], ["restart"], ["replacement", "is_lost"], []]

@@ -134,12 +134,6 @@ data:
       {{- include "curve.awaitPermit" . | nindent 6 }}
     fi
     exec curve-chunkserver --config /run/curve/chunkserver.toml
-  whole.py: |
-    """Exits when all replicas have caught up: then another node with servers may stop."""
-    from csi_driver.operator.catch_up import wait_until_caught_up
-    from curve_py.access.credential import Credential
-
-    wait_until_caught_up({{ include "curve.metaservers" . }}, Credential.load("/run/curve/secret"))
   agent.toml: |
     directory = {{ .Values.csi.agentDir | quote }}
     secret_file = "/run/curve/secret"

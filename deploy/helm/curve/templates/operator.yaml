@@ -160,7 +160,7 @@ spec:
         - {{ toJson . }}
         {{- end }}
 ---
-# The operator keeps the servers' disruption budget. That belongs to this object, and so goes with it.
+# The servers' disruption budget and the operator's Lease belong to this object, and so go with it.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -190,6 +190,8 @@ rules:
   - { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, list, create, patch, delete] }
   - { apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch, delete] }
   - { apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-servers], verbs: [get] }
+  - { apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create] }
+  - { apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [{{ $name }}-servers], verbs: [get, update] }
   - { apiGroups: [apps], resources: [statefulsets, replicasets], verbs: [list] }
   - { apiGroups: [apps], resources: [statefulsets/scale, replicasets/scale], verbs: [get, patch] }
   - { apiGroups: [""], resources: [configmaps, secrets], verbs: [create] }

@@ -13,10 +13,13 @@ from dataclasses import dataclass
 
 from lightkube.models.core_v1 import PodSpec
 
+from csi_driver.operator.founding import Record
 from csi_driver.operator.node_life import Life, admits, life_of
-from csi_driver.operator.places import Place, discard, places_of
+from csi_driver.operator.places import Place, places_of
 from csi_driver.operator.release import Release, pod_spec_of
-from csi_driver.operator.replacing.successors import Successors, successor_of
+from csi_driver.operator.servers.executor import discard
+from csi_driver.operator.servers.leader import Metaservers
+from csi_driver.operator.servers.snapshot import Leader
 from curve_py.client import ChunkserverInfo, Cluster
 from curve_py.errors import ConflictError, NotFoundError
 from curve_py.host import retiring
@@ -26,14 +29,16 @@ from curve_py.host import retiring
 class Replacement:
     release: Release
     cluster: Cluster
-    successors: Successors
+    metaservers: Metaservers
+    record: Record
 
     def replace(self, node: str, in_place: bool, accept_risk: bool) -> list[str]:
         """Returns the Pods that have got new claims."""
         claims = self.release.server_claims()
         places = [each for each in places_of(claims, self.release.pods()) if each.node == node]
         stores = [s for s in retiring.settled_stores(self.cluster) if s.server == node]
-        if not (places or stores or self.successors.joining()):
+        leader = self.metaservers.look()
+        if not (places or stores or leader.joining(self.record.successors())):
             raise NotFoundError(
                 f"The node {node} has no data of this cluster.", "See: kubectl get pods -o wide"
             )
@@ -41,7 +46,7 @@ class Replacement:
         if in_place:
             self._check_is_in(node)
             _check_are_down(stores)
-            places = [each for each in places if self._has_lost_its_data(each)]
+            places = [each for each in places if self._has_lost_its_data(leader, each)]
         else:
             self._check_is_out(node)
             if must_share and not accept_risk:
@@ -53,16 +58,17 @@ class Replacement:
         stores = [store for store in stores if store.life != "removed"]  # by an earlier run
         retiring.check_dispensable(self.cluster, [store.store_id for store in stores])
         for place in (each for each in places if each.is_metaserver):
-            self.successors.check_majority_without(place)
+            leader.check_majority_without(place)
         if must_share:
             self._let_replicas_share(node)
         for store in stores:
             self.cluster.remove_chunkserver(store.store_id, lost=True)
         for place in places:
             if place.is_metaserver:
-                self.successors.appoint(place)
+                self.record.appoint(place)
             discard(self.release, place)
-        self.successors.admit()
+        for ordinal, node_id in self.metaservers.look().joining(self.record.successors()).items():
+            self.metaservers.admit(leader, ordinal, node_id)
         return [place.name for place in places]
 
     def _check_is_out(self, node: str) -> None:
@@ -80,14 +86,14 @@ class Replacement:
                 f"Start it, and run: kubectl uncordon {node}",
             )
 
-    def _has_lost_its_data(self, place: Place) -> bool:
+    def _has_lost_its_data(self, leader: Leader, place: Place) -> bool:
         """A repeated command must leave the servers alone that the first one has started."""
         if not place.is_metaserver:
             return not (place.is_new or place.has_started)
-        successor = self.successors.recorded().get(place.ordinal)
-        old = self.successors.member(place.ordinal)
+        successor = self.record.successors().get(place.ordinal)
+        old = leader.member(place.ordinal)
         is_settled = old.state == "voter" and successor in (None, old.node_id)
-        return successor == successor_of(place) or (is_settled and not old.is_up)
+        return successor == place.successor_id or (is_settled and not old.is_up)
 
     def _other_nodes(self, node: str) -> set[str]:
         return {s.server for s in self.cluster.chunkservers() if s.life != "removed"} - {node}

@@ -1,1 +1,0 @@
-"""Moves servers off nodes that go away with their disks (docs/decisions/0038)."""
