@@ -171,7 +171,7 @@ def test_changed_values_take_effect(curve, workload):
     curve.upgrade_chart(
         "--set=chunkserver.replicas=4",
         f"--set=chunkserver.dataBytes={larger}B",
-        '--set-json=pools=[{"name": "scratch", "replicas": 1, "copysets": 4}]',
+        '--set-json=pools=[{"name": "scratch", "replicas": 1, "acceptRisk": true, "copysets": 4}]',
     )
     assert min(each["capacity_bytes"] for each in stores(curve)) > smallest
     curve.upgrade_chart('--set-json=pools=[{"name": "scratch", "copysets": 8, "quota": "1Ti"}]')
