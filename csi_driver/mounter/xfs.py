@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from itertools import pairwise
 
 from csi_driver.mounter.programs import CommandError, device_bytes, run
 from curve_py.sizes import format_size
@@ -21,9 +20,16 @@ _GROUP_BYTES = 1 << 30  # mkfs.xfs chooses at least this from 4 GiB on
 _LAST_GROUP_BYTES = 32 << 20  # mkfs.xfs wants two groups, and leaves out one of less than 16 MiB
 _GROUP_HEADER_BYTES = 2 * BLOCK_BYTES  # 40 KiB of headers and roots can straddle two blocks
 _IN_PROGRESS_OFFSET = 126  # of sb_inprogress in the superblock
-# Newer versions of mkfs.xfs turn these on, but a volume must mount on every node. Linux 6.1 lacks
-# most of them, and calls nrext64 experimental. rmapbt costs space, and time in each allocation.
-_NEWER_FEATURES = {"-m": ("rmapbt", "metadir"), "-i": ("nrext64", "exchange"), "-n": ("parent",)}
+# Newer versions of mkfs.xfs turn these on, but a volume's format must not depend on its first node.
+_TURNED_OFF = (
+    ("-i", "exchange=0"),  # Linux 6.1 cannot mount this and the next two
+    ("-n", "parent=0"),
+    ("-m", "metadir=0"),
+    ("-i", "nrext64=0"),  # it is experimental in Linux 6.1
+    ("-m", "rmapbt=0"),  # it costs space, and time in each allocation
+    ("-l", "concurrency=0"),  # with 64 CPUs, the log would take 424 MiB even of 1 GiB
+    ("-d", "concurrency=0"),
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,13 +84,10 @@ def _mkfs(device: str, options: list[str], seconds: float) -> list[str]:
         group_mib = min(_GROUP_BYTES, size_bytes - _LAST_GROUP_BYTES) >> 20
         words += ["-d", f"agsize={group_mib}m", "-l", "agnum=0"]  # the last group may be too small
     command = ["mkfs.xfs", "-f", "-K", *words]
-    # It refuses to turn off a feature that it does not know, or that the options have named.
-    _, planned = run([*command, "-N", device], seconds, (0, 1))
-    for flag, features in _NEWER_FEATURES.items():
-        chosen = ",".join(value for each, value in pairwise(options) if each == flag)
-        for feature in features:
-            if f"{feature}=1" in planned and feature not in chosen:
-                command += [flag, f"{feature}=0"]
+    for setting in _TURNED_OFF:
+        # mkfs.xfs refuses a setting that it does not know, or that other options have decided.
+        if run([*command, *setting, "-N", device], seconds, (0, 1))[0] == 0:
+            command += setting
     return command
 
 
