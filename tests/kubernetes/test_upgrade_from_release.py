@@ -43,7 +43,6 @@ def install_as_released(bed, values_file):
     bed.kubectl("create", "secret", "generic", "curve-secret", secret, "-n", NAMESPACE)
     bed.apply([*local_volumes(bed, "meta", True), *local_volumes(bed, "chunk", False)])
     values = {
-        "image": {"repository": bed.image_repository},
         "zones": [{"name": n, "nodeSelector": {"kubernetes.io/hostname": n}} for n in bed.nodes],
         "metaserver": {"walBytes": "64MiB"},
         "chunkserver": {"replicas": 1, "storageClassName": "chunk"},
@@ -52,7 +51,8 @@ def install_as_released(bed, values_file):
     }
     values["chunkserver"] |= {"storage": "3Gi", "dataBytes": "1536MiB"}
     values_file.write_text(json.dumps(values))
-    bed.helm("install", RELEASE, chart, "-n", NAMESPACE, "-f", values_file, "--timeout=15m")
+    options = ("-n", NAMESPACE, "-f", values_file, *bed.needed_values)
+    bed.helm("install", RELEASE, chart, *options, "--timeout=15m")
     bed.wait_for_chart()
 
 
@@ -63,8 +63,7 @@ def test_three_zones_are_upgraded_one_at_a_time_under_verified_io(empty_bed, tmp
     workload.start(bed.nodes[1])
     before = uids(pods_of(bed, EVERYTHING))
 
-    upgrade = ("upgrade", RELEASE, bed.chart, "-n", NAMESPACE, "-f", values_file)
-    bed.helm(*upgrade)
+    bed.helm("upgrade", RELEASE, bed.chart, "-n", NAMESPACE, "-f", values_file, *bed.needed_values)
     wait_until_replaced(bed, EVERYTHING, before)
     workload.verify()
     print(f"longest pause of the upgrade: {workload.longest_pause():.1f} s")
@@ -104,7 +103,7 @@ def test_three_zones_are_upgraded_one_at_a_time_under_verified_io(empty_bed, tmp
 
 def test_the_defaults_of_the_release_are_upgraded_under_verified_io(empty_bed):
     bed = empty_bed
-    options = ("-n", NAMESPACE, f"--set=image.repository={bed.image_repository}")
+    options = ("-n", NAMESPACE, *bed.needed_values)
     bed.helm("install", RELEASE, bed.load_released(PREVIOUS), "--create-namespace", *options)
     bed.wait_for_chart()
     workload = Workload(bed, "writer")

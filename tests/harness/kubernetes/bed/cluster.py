@@ -57,6 +57,14 @@ class Bed:
     def ip_family(self) -> str:
         return str(json.loads(SETTINGS.read_text())["ip_family"])
 
+    @property
+    def needed_values(self) -> list[str]:
+        """Helm's options without which no version of the chart runs on this bed."""
+        options = [f"--set=image.repository={self.image_repository}"]
+        if "sys_resource" not in run("setpriv", "--dump"):  # runc cannot grant what it lacks
+            options.append("--set=chunkserver.besideClients=false,gateways.besideClients=false")
+        return options
+
     def up(self, nodes: int = 3, ip_family: str = "ipv4", beta_apis: Sequence[str] = ()) -> None:
         """Starts an empty cluster. On return its nodes are Ready and have the chart's images.
 
@@ -161,13 +169,7 @@ class Bed:
     def install_chart(self, *options: Word) -> str:
         """Installs the checkout's chart as the manual says, and returns Helm's output."""
         place = ["-n", NAMESPACE, "--create-namespace"]
-        image = ["--set", f"image.repository={self.image_repository}"]
-        if "sys_resource" not in run("setpriv", "--dump"):  # runc cannot grant what it lacks
-            options = (
-                "--set=chunkserver.besideClients=false,gateways.besideClients=false",
-                *options,
-            )
-        return self.helm("install", RELEASE, self.chart, *place, *image, *options)
+        return self.helm("install", RELEASE, self.chart, *place, *self.needed_values, *options)
 
     def upgrade_chart(self, *options: Word) -> None:
         """Changes values of the installed chart, and waits until its Pods are ready."""
