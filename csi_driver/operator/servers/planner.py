@@ -13,12 +13,14 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from csi_driver.operator.node_life import Life, NodeState, admits
+from csi_driver.operator.objects import node_of
 from csi_driver.operator.places import BOOT, MACHINE, STORE, Place
 from csi_driver.operator.servers import replacing, rollout
 from csi_driver.operator.servers.plan import Do, Key, Offer, Plan
 from csi_driver.operator.servers.snapshot import Snapshot
 
 EVICTION_SECONDS = 15.0  # kubectl repeats an eviction every 5 s, the cluster autoscaler every 10 s
+_STRANDED_SECONDS = 60.0  # for which an evicted server stays away while its drain cannot go on
 # These keep autoscalers from choosing a node whose disk has a server's data.
 _PINS = {
     "karpenter.sh/do-not-disrupt": "true",
@@ -38,6 +40,7 @@ def make_plan(seen: Snapshot, earlier: Mapping[Key, float], now: float) -> Plan:
         _guard(seen, plan)
     rollout.propose(seen, plan)
     _arbitrate(seen, plan)
+    _bring_back(seen, plan)
     return plan
 
 
@@ -149,3 +152,17 @@ def _offer_nodes(seen: Snapshot, plan: Plan) -> None:
         elif node in begun and all(p.is_ready for p in seen.places if p.pod and p not in own):
             # This drain has taken the metaservers' majority, so no leader can grant a turn.
             plan.evictable |= {place.name for place in own}
+
+
+def _bring_back(seen: Snapshot, plan: Plan) -> None:
+    """The scheduler returns no evicted Pod to a cordoned node. But its data may have to be copied,
+    or another node may have failed in mid-drain, so that the drain waits for this very server.
+    """
+    left = {p.node for p in seen.places if p.has_started and p.name not in plan.evictable}
+    stuck = {node for node in left if node in seen.refusals or not seen.leader}
+    for place in (each for each in seen.places if each.is_local and each.node in seen.evicting):
+        if place.pod and not (node_of(place.pod) or place.is_gated):
+            has_replicas = any(store.assigned_count for store in seen.stores_of(place))
+            seconds = plan.seconds(place.name, "stranded") if place.node in stuck else 0
+            if seconds >= _STRANDED_SECONDS or (has_replicas and place.node in plan.held):
+                plan.do(Do.BRING_BACK, place)

@@ -11,7 +11,6 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from csi_driver.operator.node_life import Life, NodeState
-from csi_driver.operator.objects import node_of
 from csi_driver.operator.places import Phase, Place
 from csi_driver.operator.servers.plan import Do, Plan, Step
 from csi_driver.operator.servers.snapshot import Fate, Leader, Snapshot
@@ -159,11 +158,6 @@ def _move_stores(seen: Snapshot, plan: Plan, stores: Stores, places: Sequence[Pl
         is_on_its_way = _try(seen, plan, place, partial(stores.move, place, fate))
         if fate is Fate.LEAVES and (is_on_its_way or place.node in seen.only_copies):
             plan.held.add(place.node)
-            # The scheduler returns no evicted Pod to a cordoned node, but its data must be read.
-            has_replicas = any(store.assigned_count for store in seen.stores_of(place))
-            awaits_node = place.pod and not (node_of(place.pod) or place.is_gated)
-            if place.node in seen.evicting and has_replicas and awaits_node:
-                plan.do(Do.BRING_BACK, place)
 
 
 def _spread_out(seen: Snapshot, plan: Plan, movable: Sequence[Place]) -> None:

@@ -43,7 +43,7 @@ class Curve(Metaservers):
         self._world, self.cluster, self._client = world, self, self
         self.addresses = [f"10.0.0.{ordinal}:7101" for ordinal in range(metaserver_count)]
         self.servers, self.copysets, self.replica_counts = [], [], []
-        self.holder, self._moved_at = "", 0.0
+        self.holder, self.judging, self._moved_at = "", set(), 0.0
 
     def new_server(self, ordinal, server_id=None):
         server_id = server_id or str(uuid.UUID(int=self._world.random.getrandbits(128)))
@@ -177,10 +177,12 @@ class Curve(Metaservers):
             return None
         if request.holder and self.holder not in ("", request.holder):
             raise ConflictError(f"It is the turn of {self.holder}.")
-        self._world.advance(0 if request.stays_open else 1)  # the leader awaits heartbeats
         stopping, leaving = (
             {*each.store_ids, *each.metaservers} for each in (request.stopping, request.leaving)
         )
+        self.judging = stopping
+        self._world.advance(0 if request.stays_open else 1)  # the leader awaits heartbeats
+        self.judging = set()
         check_stop(self.evidence(), request.need, stopping, leaving)
         self.holder = self.holder if request.stays_open else request.holder or self.holder
         return pb.RequestStopResponse()

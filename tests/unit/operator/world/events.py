@@ -68,10 +68,19 @@ def sudden_deletion(world, node):
 
 
 def _in_turn(world, events, busy):
+    """Half of the events begin at a bad moment: while the operator asks to stop a server, or just
+    as another event begins.
+    """
     for event in events:
         yield world.random.uniform(12, 60)
+        others = set(busy)
+        for _ in range(world.random.choice([0, 300])):
+            if world.curve.judging or busy - others:
+                break
+            yield 0.4
         nodes = [n for n in world.objects["Node"] if world.kubernetes.pods(n) and n not in busy]
-        busy.add(node := world.random.choice(nodes))
+        asked = [each.node for each in world.curve.servers if each.key in world.curve.judging]
+        busy.add(node := world.random.choice([n for n in nodes if n in asked] or nodes))
         world.note(f"== {event.__name__}: {node}")
         yield from event(world, node)
         busy.remove(node)
