@@ -33,6 +33,8 @@ OWN_MACHINE = ("cluster.x-k8s.io/machine", "custom-")  # a key, and the beginnin
 _ERASING_CLOUDS = ("aws://", "azure://", "gce://")
 SURGE_SECONDS = 3600.0  # for so long a new node can be the successor of a cordoned one
 _SIBLING_SECONDS = 10.0  # nodes that register within this time have been started together
+# A server tolerates these to return to its data, but such a node gets no new one.
+PRESSURE_TAINTS = {f"node.kubernetes.io/{each}-pressure" for each in ("disk", "memory", "pid")}
 _DOOM_TAINTS = {
     "curve.storage/doomed",
     "karpenter.sh/disrupted",
@@ -144,7 +146,8 @@ def admits(node: NodeState, pod: PodSpec) -> bool:
         and (pod.nodeSelector or {}).items() <= node.labels.items()
         and any(all(_matches(each, node.labels) for each in term) for term in terms or [[]])
         and all(
-            any(tolerates(each, taint) for each in pod.tolerations or ())
+            taint.key not in PRESSURE_TAINTS
+            and any(tolerates(each, taint) for each in pod.tolerations or ())
             for taint in node.taints
             if taint.effect != "PreferNoSchedule"
         )

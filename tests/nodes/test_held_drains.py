@@ -47,7 +47,7 @@ def wait_until_settled(bed, nodes):
 
 def test_an_only_copy_holds_a_drain_until_a_node_is_free(bed):
     bed.add_node(*"abc", labels=MANAGED)
-    pool = {"name": "single", "replicas": 1, "copysets": 4}
+    pool = {"name": "single", "replicas": 1, "copysets": 4, "acceptRisk": True}
     bed.install({"acceptLocalDisks": True, "pools": [pool]})
     bed.wait(lambda: len(bed.pods("drain-guard")) == 3, "the operator knows the pool")
     bed.wait_until_ready()
@@ -77,7 +77,7 @@ def test_an_only_copy_holds_a_drain_until_a_node_is_free(bed):
 
 def test_a_drain_that_finds_no_server_waits_for_the_only_copy(bed):
     bed.add_node(*"abc", labels=MANAGED)
-    pool = {"name": "single", "replicas": 1, "copysets": 4}
+    pool = {"name": "single", "replicas": 1, "copysets": 4, "acceptRisk": True}
     bed.install({"acceptLocalDisks": True, "pools": [pool]})
     bed.wait(lambda: any(map(is_ready, bed.pods("drain-guard", "a").values())), "a guard")
     bed.wait_until_ready()
@@ -101,7 +101,7 @@ def test_a_drain_that_finds_no_server_waits_for_the_only_copy(bed):
 
 def test_a_drain_that_follows_its_taint_at_once_waits_for_the_only_copy(bed):
     bed.add_node(*"abc")
-    pool = {"name": "single", "replicas": 1, "copysets": 4}
+    pool = {"name": "single", "replicas": 1, "copysets": 4, "acceptRisk": True}
     bed.install({"acceptLocalDisks": True, "pools": [pool]})
     bed.wait(lambda: len(bed.pods("drain-guard")) == 3, "the operator knows the pool")
     bed.wait_until_ready()

@@ -22,7 +22,7 @@ from lightkube.resources.core_v1 import Pod
 from lightkube.resources.policy_v1 import PodDisruptionBudget
 
 from csi_driver.operator.events import record_event
-from csi_driver.operator.node_life import HOSTNAME_LABEL
+from csi_driver.operator.node_life import HOSTNAME_LABEL, PRESSURE_TAINTS
 from csi_driver.operator.objects import has_ended, marks_of, meta, name_of, node_of
 from csi_driver.operator.places import Place
 from csi_driver.operator.release import COMPONENT_LABEL, Release, unless_gone
@@ -129,6 +129,7 @@ class IdlePods:
         spec = _idle_spec([f"{kind}-{number}" for number in range(count)], server)
         for container in spec.containers:
             container.resources = server.containers[0].resources
+        spec.tolerations = [t for t in server.tolerations or () if t.key not in PRESSURE_TAINTS]
         spec.nodeSelector = server.nodeSelector
         spec.affinity = core.Affinity(server.affinity.nodeAffinity if server.affinity else None)
         # With fewer nodes than `minDomains`, a skew of 1 allows one of these Pods on each node.

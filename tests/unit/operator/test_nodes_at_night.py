@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 import pytest
-from lightkube.models.core_v1 import PodSpec, Taint
+from lightkube.models.core_v1 import PodSpec, Taint, Toleration
 from lightkube.resources.core_v1 import Node
 from unit.operator.scenes import NOW, place, scene
 
@@ -65,4 +65,12 @@ def test_only_a_node_that_admits_the_pod_counts_as_free(asks, fits):
     assert (
         admits(state_of(Node.from_dict(node)), PodSpec.from_dict({"containers": [], **asks}))
         == fits
+    )
+
+
+def test_a_node_under_pressure_gets_no_new_server_although_servers_tolerate_that():
+    pod = PodSpec([], tolerations=[Toleration(operator="Exists")])
+    assert admits(NodeState(taints=[Taint("NoSchedule", "gpu")]), pod)
+    assert not admits(
+        NodeState(taints=[Taint("NoSchedule", "node.kubernetes.io/pid-pressure")]), pod
     )

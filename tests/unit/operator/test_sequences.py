@@ -4,13 +4,12 @@ The operator never stops a second failure domain, and every sequence settles. To
 OPERATOR_SEEDS="$(seq 100 200)" pytest tests/unit/operator/test_sequences.py
 """
 
-import itertools
 import os
 import random
 
 import pytest
 from unit.operator.world import events
-from unit.operator.world.world import World
+from unit.operator.world.world import Setting, World
 
 from csi_driver.operator.servers import planner
 from csi_driver.operator.servers.executor import Executor
@@ -20,50 +19,56 @@ from csi_driver.operator.servers.stores import Stores
 from curve_py import clock
 
 SEEDS = [int(each) for each in os.environ.get("OPERATOR_SEEDS", "").split()] or range(20)
+# Races that few random sequences reach.
+RACES = {
+    events.drain_during_a_turn: Setting(network=True),
+    events.two_drains: Setting(nodes=4),
+    events.death_in_mid_drain: Setting(),
+}
 
 
-def play(seed, monkeypatch):
-    world = World(events.random_setting(random.Random(seed)), seed)
-    print(world.setting)
-    monkeypatch.setattr(clock, "source", world)
-    world.begin()
-    events.happen(world)
-    world.settle()
+def play(plot, seeds, monkeypatch):
+    for seed in seeds:
+        world = World(RACES.get(plot) or events.random_setting(random.Random(seed)), seed)
+        print(seed, world.setting)
+        monkeypatch.setattr(clock, "source", world)
+        world.begin()
+        world.start(plot(world))
+        world.settle()
 
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_sequence_settles_with_one_failure_domain_at_a_time(seed, monkeypatch):
-    play(seed, monkeypatch)
+    play(events.anything, [seed], monkeypatch)
 
 
-def nothing(*_, **__):
+@pytest.mark.parametrize("race", RACES)
+def test_so_does_a_race(race, monkeypatch):
+    play(race, SEEDS[:5], monkeypatch)
+
+
+def nothing(*_):
     return None
 
 
-def not_knowing_who_stops(self, holder, stopping, _):
-    TAKE_TURN(self, holder, stopping, set())
-
-
-TAKE_TURN = Metaservers.take_turn
-MUTANTS = {
-    "no wait for evictions": (planner, "EVICTION_SECONDS", 0, "a drain follows"),
-    "no second look": (Executor, "_check_unchanged", nothing, "a second failure|a drain follows"),
-    "no turn": (Metaservers, "take_turn", nothing, "a second failure domain"),
-    "no word of leaving servers": (
-        Metaservers,
-        "take_turn",
-        not_knowing_who_stops,
-        "a second fail",
-    ),
-    "no guards": (Snapshot, "at_stake", [], "the only copy"),
-    "no taking back": (Stores, "keep", nothing, "in vain"),
-}
+def without_the_leaving(self, holder, stopping, _, take_turn=Metaservers.take_turn):
+    take_turn(self, holder, stopping, set())
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", MUTANTS)
-def test_the_sequences_catch_a_deliberate_bug(name, monkeypatch):
-    *patch, complaint = MUTANTS[name]
-    monkeypatch.setattr(*patch)
+@pytest.mark.parametrize(
+    ("bug", "plot", "complaint"),
+    [
+        ((planner, "EVICTION_SECONDS", 0), events.drain_during_a_turn, "a drain follows"),
+        ((Metaservers, "take_turn", nothing), events.anything, "a second failure domain"),
+        ((Snapshot, "at_stake", []), events.anything, "the only copy"),
+        ((Stores, "keep", nothing), events.anything, "in vain"),
+        ((Executor, "_check_unchanged", nothing), events.drain_during_a_turn, "a drain follows"),
+        ((Metaservers, "take_turn", without_the_leaving), events.two_drains, "a second failure"),
+        ((planner, "_bring_back", nothing), events.death_in_mid_drain, "in vain"),
+    ],
+)
+def test_the_sequences_catch_a_deliberate_bug(bug, plot, complaint, monkeypatch):
+    monkeypatch.setattr(*bug)
     with pytest.raises(AssertionError, match=complaint):
-        list(map(play, range(300), itertools.repeat(monkeypatch)))
+        play(plot, range(40), monkeypatch)

@@ -29,7 +29,7 @@ class Server:
     life: str = "in_service"  # or draining, removed; and new or joining for a metaserver
     is_up: bool = False
     changed_at: float = 0.0
-    was_stopped: bool = False  # by the operator or an eviction, and it does not serve again yet
+    stopped_at: float = 0.0  # by the operator or an eviction; 0 once it serves again
 
     @property
     def key(self):
@@ -73,7 +73,8 @@ class Curve(Metaservers):
 
     def tick(self):
         for server in self.servers:
-            server.was_stopped &= not self.serves(server)
+            if self.serves(server) and server.changed_at > server.stopped_at:
+                server.stopped_at = 0.0
             if server.life == "joining" and self.serves(server) and self.has_majority(self.voters):
                 for old in (each for each in self.voters if each.ordinal == server.ordinal):
                     old.life = "removed"

@@ -1,5 +1,6 @@
 """What providers, administrators and accidents do, and how a seed mixes that."""
 
+from unit.operator.world.kubernetes import is_deleted
 from unit.operator.world.world import Setting
 
 _TAINTS = [{"key": "karpenter.sh/disrupted", "effect": "NoSchedule"}]
@@ -105,7 +106,7 @@ def random_setting(chance):
     return Setting(chance.choice([3, 3, 4]), **traits)
 
 
-def happen(world):
+def anything(world):
     """A provider and an administrator work on different nodes, beside upgrades and kills."""
     chance, setting, busy = world.random, world.setting, set()
     harmless = [mere_cordon, power_cut, reboot]
@@ -117,3 +118,31 @@ def happen(world):
     world.start(_in_turn(world, chance.choices(harmless, k=chance.randrange(3)), busy))
     world.start(_upgrades(world, chance.randrange(3)))
     world.start(_kills(world, chance.randrange(8)))
+    yield 0
+
+
+def drain_during_a_turn(world):
+    world.kubernetes.upgrade("chunkserver")
+    while not world.curve.judging:
+        yield 0.4
+    yield from reboot(
+        world, next(s.node for s in world.curve.stores if s.key in world.curve.judging)
+    )
+
+
+def two_drains(world):
+    """The first node has only a chunkserver, which still answers for a while after its eviction."""
+    nodes = sorted(world.objects["Node"], key=lambda node: len(world.kubernetes.pods(node)))
+    world.start(reboot(world, nodes[0]))
+    yield 0.1
+    yield from reboot(world, nodes[1])
+
+
+def death_in_mid_drain(world):
+    """Another node is deleted when the drain has evicted one of its node's two servers."""
+    drained, lost, _ = world.objects["Node"]
+    world.start(reboot(world, drained))
+    while not any(map(is_deleted, world.kubernetes.pods(drained))):
+        yield 0.01
+    world.delete_node(lost)
+    world.add_node()

@@ -196,7 +196,7 @@ class Kubernetes:
         key = uid, is_deleted(pod)
         is_due = self._world.now >= self._due.get(key, 0) > 0
         if key not in self._due:
-            self._due[key] = self._world.now + self._world.random.uniform(1, 7)
+            self._due[key] = self._world.now + self._world.random.choice([1, 1, 2, 5, 12])
         if is_deleted(pod):
             if is_due:
                 del self.objects["Pod"][name]

@@ -133,8 +133,8 @@ class World:
     def _leave_as_the_previous_release(self):
         """That operator notes neither phases nor times."""
         for name, claim in self.objects[CLAIM].items():
-            for key in {LEAVING, HANDS_OVER} & claim["metadata"].get("annotations", {}).keys():
-                if self.random.random() < 0.5:
+            for key in (LEAVING, HANDS_OVER):
+                if key in claim["metadata"].get("annotations", {}) and self.random.random() < 0.5:
                     self.objects.change(CLAIM, name, {"metadata": {"annotations": {key: "true"}}})
 
     def run_until(self, holds, what):
@@ -163,10 +163,10 @@ class World:
             for other in (each for each in group if each.node != server.node):
                 is_out = not other.is_up and self.now > other.changed_at + _NOTICE_SECONDS
                 self.check(
-                    not ((other.was_stopped or is_out) and curve.serves(server)),
+                    not ((other.stopped_at or is_out) and curve.serves(server)),
                     f"a second failure domain stops, beside {other}",
                 )
-        server.was_stopped, server.changed_at = True, self.now
+        server.stopped_at = self.now
 
     def amiss(self):
         """Empty if the cluster is whole."""
@@ -230,6 +230,7 @@ class World:
         pods, listed = self.objects["Pod"], self.kubernetes.pods(node)
         refused, uids = [[each["metadata"][key] for each in listed] for key in ("name", "uid")]
         self.note(f"{node} is being drained")
+        pause_seconds = self.random.choice([5, 10])  # as kubectl, or the cluster autoscaler
         while refused or any(p["metadata"]["uid"] in uids for p in self.kubernetes.pods(node)):
             for name in self.random.sample(refused, len(refused)):
                 with contextlib.suppress(KeyError):
@@ -239,4 +240,4 @@ class World:
                     self.stops(pods[name], "an eviction")
                     self.objects.delete("Pod", name)
                 refused.remove(name)
-            yield 5
+            yield pause_seconds
