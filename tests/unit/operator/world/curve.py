@@ -30,6 +30,7 @@ class Server:
     is_up: bool = False
     changed_at: float = 0.0
     stopped_at: float = 0.0  # by the operator or an eviction; 0 once it serves again
+    stopped_on: str = ""  # with a network disk, it starts again on another node
 
     @property
     def key(self):

@@ -204,7 +204,9 @@ class Kubernetes:
             runs = is_due and (kind_of(pod) not in SERVERS or self._start(pod))
             container = {"name": "", "image": "", "imageID": "", "ready": runs, "started": runs}
             container |= {"restartCount": int(not runs), "state": {"running": {}} if runs else {}}
-            ready = [{"type": "Ready", "status": str(runs)}]
+            server = self.process_of(pod)  # /readyz awaits the catch-up, or a leader
+            serves = runs and (not server or self._world.curve.serves(server))
+            ready = [{"type": "Ready", "status": str(serves)}]
             self._report(pod, {"phase": "Running", "containerStatuses": [container]})
             self._report(pod, {"conditions": ready})
 

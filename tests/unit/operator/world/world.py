@@ -161,12 +161,13 @@ class World:
         self.note(f"{who} stops {server.pod} on {server.node}")
         for group in (each for each in (curve.voters, *curve.copysets) if server in each):
             for other in (each for each in group if each.node != server.node):
+                was_stopped = other.stopped_at and other.stopped_on != server.node
                 is_out = not other.is_up and self.now > other.changed_at + _NOTICE_SECONDS
                 self.check(
-                    not ((other.stopped_at or is_out) and curve.serves(server)),
+                    not ((was_stopped or is_out) and curve.serves(server)),
                     f"a second failure domain stops, beside {other}",
                 )
-        server.stopped_at = self.now
+        server.stopped_at, server.stopped_on = self.now, server.node
 
     def amiss(self):
         """Empty if the cluster is whole."""
