@@ -84,7 +84,7 @@ def test_a_pod_whose_file_system_has_shut_down_is_replaced_each_time(curve, exam
     eventually_on_bed(lambda: example.get("sa", "default"), "a service account", seconds=120)
     workload = stateful_set(pod("ledger", IDLE, node, ["files"]), node)
     curve.apply([claim("files", "320Mi"), workload], example.name)
-    [plugin] = (each for each in pods_of(curve, "agent") if each["spec"]["nodeName"] == node)
+    [plugin] = (each for each in pods_of(curve, "csi-node") if each["spec"]["nodeName"] == node)
 
     def running():
         pods = example.get("pods")["items"]
