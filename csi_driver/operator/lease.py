@@ -36,11 +36,8 @@ class OperatorLease:
     def check(self) -> None:
         """Raises ConflictError unless this operator may act. Any thread."""
         if clock.monotonic() >= self._acts_until:
-            holder = self._seen and self._seen.holderIdentity
-            why = (
-                f"is held by {holder}" if holder not in (None, self._pod) else "is not renewed yet"
-            )
-            raise ConflictError(f"The Lease {self._name} {why}.")
+            holder = (self._seen and self._seen.holderIdentity) or self._pod
+            raise ConflictError(f"The Lease {self._name} is last known to be held by {holder}.")
 
     def keep(self, on_loss: Callable[[], object]) -> None:
         """Runs in a thread of its own, because a pass can take longer than the Lease lasts."""

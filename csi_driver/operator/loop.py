@@ -18,7 +18,7 @@ from typing import Any
 
 import httpx2
 from lightkube.resources.apps_v1 import StatefulSet
-from lightkube.resources.core_v1 import PersistentVolumeClaim, Pod, Secret
+from lightkube.resources.core_v1 import PersistentVolumeClaim, Secret
 from prometheus_client import CollectorRegistry
 
 from csi_driver.operator import auto_stores, host_directories, managed_nodes, pruning
@@ -147,12 +147,17 @@ class Operator:
         if keyring != client.credential.held():
             client.credential.update(keyring)
         places, sets = places_of(claims, pods), release.statefulsets()
-        if not self._tend_claims(claims, places, pods, sets):
+        nodes = self._present_nodes()
+        if self._checks:
+            nodes = self._checks.tend(nodes, places, pods)
+        else:
+            forget_checks(release, self._founding.driver_name, nodes)
+        if not self._tend_claims(claims, places, nodes, sets):
             raise ConflictError("The stores of the earlier installation return.")
         growing = self._growth.tend(places) if settings.claim_size else []
         formed = self._form(claims, places, sets)
         expects_node = bool(self._checks and self._checks.has_newcomer)
-        waiting = keeper.tend(is_formed=formed, expects_node=expects_node)
+        waiting = keeper.tend(nodes, is_formed=formed, expects_node=expects_node)
         if formed:
             self._report(keeper, declarations, places)
         if waiting:
@@ -194,11 +199,11 @@ class Operator:
         self,
         claims: Sequence[PersistentVolumeClaim],
         places: Sequence[Place],
-        pods: Sequence[Pod],
+        nodes: Mapping[str, NodeState],
         sets: Mapping[str, StatefulSet],
     ) -> bool:
         """Returns whether all stores that an earlier installation has left are in use again."""
-        release, settings, nodes = self._release, self._settings, self._present_nodes()
+        release, settings = self._release, self._settings
         record = self._founding.record.read()
         kept = {} if is_formed(record) else host_directories.kept_volumes(release)
         earlier = host_directories.earlier_volumes(kept, claims)
@@ -210,10 +215,7 @@ class Operator:
         waiting = [place.claim for place in places if place.final_name in inheriting]
         new = [claim for claim in new if claim not in waiting]
         if self._checks:
-            nodes = self._checks.tend(nodes, places, pods)
             new = self._checks.admitted(new)
-        else:
-            forget_checks(release, self._founding.driver_name, nodes)
         if settings.host_directory:
             host_directories.provision(release, new, settings.host_class, settings.host_directory)
         note_starts(release, [place for place in places if place.final_name not in inheriting])

@@ -18,7 +18,7 @@ from lightkube.resources.core_v1 import Node, PersistentVolumeClaim, Pod
 
 from csi_driver.operator import fitness
 from csi_driver.operator.fitness import Plan, Verdict
-from csi_driver.operator.node_life import NodeState
+from csi_driver.operator.node_life import NodeState, required_terms
 from csi_driver.operator.node_probe import AGENT, PLUGIN, ROLES, SERVERS
 from csi_driver.operator.objects import controller_of, marks_of, meta, name_of, node_of, volume_of
 from csi_driver.operator.places import SELECTED_NODE, Place
@@ -208,7 +208,8 @@ class NodeChecks:
         # Pods that came before the label would fail there for ever.
         avoided = {plan.label(role) for role in barred & had}
         for pod in here:
-            if avoided & _labels_asked_for(pod) and not _is_ready(pod):
+            asked_for = {each.key for term in required_terms(pod.spec) for each in term}
+            if avoided & asked_for and not _is_ready(pod):
                 self._delete(pod)
 
     def _is_in_use(self, role: str, name: str, pods: Sequence[Pod]) -> bool:
@@ -244,10 +245,3 @@ def _is_ready(pod: Pod) -> bool:
     """By its containers, since the Pod's own condition also falls when its node is silent."""
     containers = (pod.status.containerStatuses if pod.status else None) or []
     return bool(containers) and all(each.ready for each in containers)
-
-
-def _labels_asked_for(pod: Pod) -> set[str]:
-    affinity = pod.spec.affinity.nodeAffinity if pod.spec and pod.spec.affinity else None
-    required = affinity.requiredDuringSchedulingIgnoredDuringExecution if affinity else None
-    terms = required.nodeSelectorTerms if required else []
-    return {each.key for term in terms for each in term.matchExpressions or ()}

@@ -138,9 +138,7 @@ def _has_successor(node: NodeState, nodes: Mapping[str, NodeState], now: float) 
 
 def admits(node: NodeState, pod: PodSpec) -> bool:
     """Whether the node serves, and its labels and taints let the scheduler put this Pod there."""
-    affinity = pod.affinity.nodeAffinity if pod.affinity else None
-    required = affinity.requiredDuringSchedulingIgnoredDuringExecution if affinity else None
-    terms = [term.matchExpressions or [] for term in required.nodeSelectorTerms] if required else []
+    terms = required_terms(pod)
     return (
         _serves(node)
         and (pod.nodeSelector or {}).items() <= node.labels.items()
@@ -152,6 +150,13 @@ def admits(node: NodeState, pod: PodSpec) -> bool:
             if taint.effect != "PreferNoSchedule"
         )
     )
+
+
+def required_terms(pod: PodSpec | None) -> list[list[NodeSelectorRequirement]]:
+    """Of its node affinity. A node must match all of one of them."""
+    affinity = pod.affinity.nodeAffinity if pod and pod.affinity else None
+    required = affinity.requiredDuringSchedulingIgnoredDuringExecution if affinity else None
+    return [term.matchExpressions or [] for term in required.nodeSelectorTerms] if required else []
 
 
 def _matches(wanted: NodeSelectorRequirement, labels: Mapping[str, str]) -> bool:

@@ -13,15 +13,15 @@ import copy
 import secrets
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
+from lightkube.models.core_v1 import PersistentVolumeClaimSpec
 from lightkube.models.meta_v1 import ObjectMeta
 from lightkube.resources.apps_v1 import StatefulSet
 from lightkube.resources.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 from lightkube.types import PatchType
 
 from csi_driver.operator.node_life import HOSTNAME_LABEL, NodeState
-from csi_driver.operator.objects import volume_of
+from csi_driver.operator.objects import name_of, volume_of
 from csi_driver.operator.places import DATA_NOTES, HEIR_OF, OFFERED_NODES, REVISION, Place
 from csi_driver.operator.release import Release
 
@@ -73,16 +73,11 @@ class Heirs:
     def _create_claim(
         self, statefulset: StatefulSet, kind: str, pod: str, notes: Mapping[str, str]
     ) -> None:
-        metadata = {
-            "name": f"{kind}-{pod}",
-            "namespace": self.release.namespace,
-            "labels": statefulset.spec.selector.matchLabels,
-            "annotations": {**self.release.annotations, **notes},
-        }
+        metadata = self.release.metadata(f"{kind}-{pod}")
+        metadata.labels = statefulset.spec.selector.matchLabels
+        metadata.annotations = {**self.release.annotations, **notes}
         spec = _claim_templates(statefulset)[kind]
-        claim = PersistentVolumeClaim.from_dict({"metadata": metadata, "spec": spec})
-        assert isinstance(claim, PersistentVolumeClaim)
-        self.release.api.create(claim)
+        self.release.api.create(PersistentVolumeClaim(metadata=metadata, spec=spec))
 
     def _pod(self, heir: Place, owned: ObjectMeta) -> Pod:
         statefulset = self.sets[heir.set_name]
@@ -113,6 +108,5 @@ class Heirs:
         return pod
 
 
-def _claim_templates(statefulset: StatefulSet) -> dict[str, Any]:
-    templates = (each.to_dict() for each in statefulset.spec.volumeClaimTemplates or ())
-    return {each["metadata"]["name"]: each["spec"] for each in templates}
+def _claim_templates(statefulset: StatefulSet) -> dict[str, PersistentVolumeClaimSpec | None]:
+    return {name_of(each): each.spec for each in statefulset.spec.volumeClaimTemplates or ()}

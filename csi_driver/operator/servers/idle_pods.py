@@ -53,16 +53,11 @@ class IdlePods:
     release: Release
     owner_name: str  # of a ConfigMap of the chart, so that an uninstall deletes them
     seen: Snapshot
-    pods: Sequence[Pod]
 
     def keep_guards(self, nodes: Mapping[str, Place]) -> dict[str, ApiError]:
         """Returns by node why Kubernetes has refused a guard."""
-        release, seen, found, refusals = (
-            self.release,
-            self.seen,
-            _of_component(self.pods, _GUARD),
-            {},
-        )
+        release, seen, refusals = self.release, self.seen, {}
+        found = _of_component(seen.pods, _GUARD)
         budget = self.owner_name.removesuffix("servers") + _GUARD
         wanted = {
             f"{budget}-{hashlib.sha256(node.encode()).hexdigest()[:10]}": place
@@ -99,7 +94,7 @@ class IdlePods:
         for place in sorted(homeless, key=lambda each: each.name):
             groups.setdefault((_kind(place), place.node), []).append(place)
         wanted = {group[0].name + _PLACEHOLDER: group for group in groups.values()}
-        for name, pod in _of_component(self.pods, _PLACEHOLDER).items():
+        for name, pod in _of_component(self.seen.pods, _PLACEHOLDER).items():
             kinds = {_kind(place) for place in wanted.pop(name, ())}
             taken = {
                 place.node for place in self.seen.places if place.node and _kind(place) in kinds

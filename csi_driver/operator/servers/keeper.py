@@ -6,10 +6,8 @@ Blocks, and raises CurveError and the Kubernetes client's errors. One thread.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
-
-from lightkube.resources.core_v1 import Pod
 
 from csi_driver.operator.founding import HAS_LOG, Record, ask_token
 from csi_driver.operator.node_life import Life, NodeState, life_of
@@ -46,14 +44,11 @@ class Keeper:
     _restarted: Mapping[str, float] = field(default_factory=dict)  # the rollout's latest Pods
     _is_rolled_out: bool = False
 
-    def tend(self, *, is_formed: bool, expects_node: bool) -> str:
+    def tend(self, nodes: Mapping[str, NodeState], *, is_formed: bool, expects_node: bool) -> str:
         """Returns what the operator's readiness still waits for, or nothing."""
-        claims, pods = self.release.server_claims(), self.release.pods()
-        seen = replace(
-            self._observe(places_of(claims, pods), pods, is_formed), expects_node=expects_node
-        )
-        self.seen, self.plan = seen, make_plan(seen, self.plan.since, clock.now())
-        idle_pods = IdlePods(self.release, self.budget, seen, pods)
+        seen = replace(self._observe(nodes, is_formed), expects_node=expects_node)
+        self.seen, self.plan = seen, make_plan(seen, self.plan.since, clock.monotonic())
+        idle_pods = IdlePods(self.release, self.budget, seen)
         refused = idle_pods.keep_guards(self.plan.guards)
         idle_pods.keep_placeholders(self.plan.homeless)
         executor = Executor(
@@ -82,8 +77,9 @@ class Keeper:
         self._is_rolled_out, self._restarted = True, {}
         return ""
 
-    def _observe(self, places: Sequence[Place], pods: Sequence[Pod], is_formed: bool) -> Snapshot:
-        nodes, sets, now = self.present_nodes(), self.release.statefulsets(), clock.now()
+    def _observe(self, nodes: Mapping[str, NodeState], is_formed: bool) -> Snapshot:
+        claims, pods = self.release.server_claims(), self.release.pods()
+        places, sets, now = places_of(claims, pods), self.release.statefulsets(), clock.now()
         names = {place.node for place in places if place.node}
         silent = sorted(name for name in names if life_of(name, nodes, None, now) is Life.SILENT)
         heard = self.metaservers.hear(silent) if is_formed else {}
@@ -92,6 +88,8 @@ class Keeper:
             nodes,
             {name: life_of(name, nodes, heard.get(name), now) for name in names},
             sets,
+            now,
+            pods,
             vacant=[place for place in places if place.is_vacant],
             is_applied=self.release.are_applied(sets.values()),
             is_formed=is_formed,

@@ -62,7 +62,7 @@ class Offer:
 class Plan:
     """It holds the planner's only memory: since when some things have been true in every pass."""
 
-    now: float  # in seconds since 1970
+    now: float  # on a monotonic clock
     earlier: Mapping[Key, float]  # `since` of the plan before
     since: dict[Key, float] = field(default_factory=dict)
     steps: list[Step] = field(default_factory=list)

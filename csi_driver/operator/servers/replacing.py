@@ -78,7 +78,7 @@ def _foretell(seen: Snapshot, plan: Plan) -> None:
 
 def _try(seen: Snapshot, plan: Plan, place: Place, step: Callable[[], str]) -> bool:
     """`step` adds to the plan, and says what the server waits for. Returns if it is on its way."""
-    seconds = abs(plan.now - place.since) if place.since else plan.seconds(place.uid, "waiting")
+    seconds = abs(seen.time - place.since) if place.since else plan.seconds(place.uid, "waiting")
     is_stalled, trouble = seconds >= STALL_SECONDS, seen.refusals.get(place.uid)
     try:
         cause = step()

@@ -11,6 +11,7 @@ from enum import Enum, auto
 
 from lightkube.models.core_v1 import PodSpec
 from lightkube.resources.apps_v1 import StatefulSet
+from lightkube.resources.core_v1 import Pod
 
 from csi_driver.operator.node_life import Life, NodeState, admits
 from csi_driver.operator.places import BOOT, MACHINE, OFFERED_NODES, STORE, Place
@@ -73,6 +74,8 @@ class Snapshot:
     nodes: Mapping[str, NodeState]
     lives: Mapping[str, Life]  # of the places' nodes
     sets: Mapping[str, StatefulSet] = field(default_factory=dict)
+    time: float = 0.0  # in seconds since 1970; no removal depends on it
+    pods: Sequence[Pod] = ()  # all of the release
     vacant: Sequence[Place] = ()
     is_applied: bool = True  # the StatefulSets are those of this operator's revision
     is_formed: bool = True

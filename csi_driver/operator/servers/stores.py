@@ -70,14 +70,14 @@ class Stores:
 
     def _enter(self, place: Place, phase: Phase, cause: str) -> str:
         if place.phase is not phase or not place.since:
-            self._plan.do(Do.NOTE, place, LEAVING, f"{phase} {self._plan.now:.0f}")
+            self._plan.do(Do.NOTE, place, LEAVING, f"{phase} {self._seen.time:.0f}")
         return cause
 
     def _bequeath(self, place: Place, fate: Fate) -> str:
         seen, plan = self._seen, self._plan
         heirs = [each for each in seen.places if each.heir_of == place.uid and not each.is_deleted]
         heir = next((each for each in heirs if self.fate_of(each) is Fate.STAYS), None)
-        has_waited = place.phase is Phase.LEAVING and 0 < place.since < plan.now - CROWD_SECONDS
+        has_waited = place.phase is Phase.LEAVING and 0 < place.since < seen.time - CROWD_SECONDS
         offered = seen.nodes_for_store(place, may_crowd=has_waited or bool(heir))
         if heir and not heir.node and heir.notes[OFFERED_NODES].split() != offered:
             plan.stop(Do.DISCARD, heir)
@@ -102,7 +102,7 @@ class Stores:
             raise ConflictError(f"The drain guard of the node {heir.node} has not started.")
         if self._remove(place):
             return _REMOVAL
-        note = Step(Do.NOTE, heir, HANDS_OVER, f"{Phase.HANDING_OVER} {plan.now:.0f}")
+        note = Step(Do.NOTE, heir, HANDS_OVER, f"{Phase.HANDING_OVER} {seen.time:.0f}")
         plan.stops.append(Stop(place.uid, [note, Step(Do.RESTART, heir)], [place], [heir]))
         return self._enter(place, Phase.VACATED, "It restarts on the volume of its heir.")
 

@@ -48,7 +48,7 @@ def test_a_rival_waits_while_the_holder_renews_and_follows_a_dead_one(operator):
     for _ in range(3 * LEASE_SECONDS):
         clock.sleep(1)
         assert (holder.renew(), rival.renew(), acts(holder), acts(rival)) == (True, False) * 2
-    with pytest.raises(ConflictError, match="is held by a"):
+    with pytest.raises(ConflictError, match="held by a"):
         rival.check()
     clock.sleep(LEASE_SECONDS)
     assert (acts(holder), rival.renew(), acts(rival)) == (False, True, True)

@@ -118,7 +118,8 @@ class World:
         before, written = self.waiting, len(self.api.writes)
         try:
             note_starts(self.release, places_of(self.release.server_claims(), self.release.pods()))
-            self.waiting = self.keeper.tend(is_formed=True, expects_node=False)
+            nodes = self.kubernetes.node_states()
+            self.waiting = self.keeper.tend(nodes, is_formed=True, expects_node=False)
         except httpx2.HTTPError as error:
             self.waiting = str(error)
         except Killed:
