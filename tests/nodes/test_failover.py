@@ -33,7 +33,8 @@ def bed(tmp_path_factory):
     """The servers are on node a. Each test adds the node that fails."""
     with SmallBed(tmp_path_factory.mktemp("failover")) as bed:
         bed.add_node("a")
-        bed.install({each: {"replicas": 1} for each in ("metaserver", "chunkserver", "pool")})
+        one = {"replicas": 1}
+        bed.install({"metaserver": one, "chunkserver": one, "pool": one | {"acceptRisk": True}})
         bed.wait_until_ready()
         bed.add_node("b")
         yield bed
