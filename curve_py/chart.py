@@ -43,3 +43,11 @@ def curve_command(words: str) -> str:
     if chart := chart_of(own_release()):
         return f"kubectl -n {chart.namespace} exec service/{chart.name}-metaserver -- curve {words}"
     return f"curve {words}"
+
+
+def operator_command(words: str) -> str:
+    """Like `curve_command`, for the program `curve-operator`."""
+    command = f"curve-operator {words}"
+    if chart := chart_of(own_release()):
+        return f"kubectl -n {chart.namespace} exec deployment/{chart.name}-operator -- {command}"
+    return command

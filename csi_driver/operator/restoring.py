@@ -100,5 +100,6 @@ class Restore:
         ):
             raise CurveTimeoutError(
                 f"The new metaservers have no leader after {START_SECONDS:g} s.",
-                "See `kubectl describe pod` for each, and repeat the command.",
+                f"See `kubectl -n {self.release.namespace} describe pod -l "
+                "app.kubernetes.io/component=metaserver`, and repeat the command.",
             )

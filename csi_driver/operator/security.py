@@ -133,7 +133,8 @@ class Security:
         if not {"tls.crt", "tls.key"} <= items.keys():
             raise ConfigError(
                 f"The Secret {name} of security.caSecret is missing, or lacks tls.crt or tls.key.",
-                f"Run: kubectl create secret tls {name} --cert ca.crt --key ca.key",
+                f"Run: kubectl -n {self.release.namespace} create secret tls {name} "
+                "--cert ca.crt --key ca.key",
             )
         try:
             return _load_authority(items["tls.crt"], items["tls.key"])

@@ -98,7 +98,7 @@ def parse_source_image(given: Mapping[str, str]) -> SourceImage | None:
     if not url.lower().startswith(("http://", "https://", "s3://")) or url[URL_CHARACTERS_MAX:]:
         raise invalid(
             f"sourceImage is an http://, https:// or s3:// URL of at most {URL_CHARACTERS_MAX} "
-            "characters. Load a local file with `curve volume import`."
+            "characters. Put a local file on a web server or into a bucket."
         )
     image_format = given.get("sourceImageFormat", "").lower()
     if image_format not in ("", *FORMATS):

@@ -34,7 +34,8 @@ def no_passphrase(volume: pb.Volume) -> CsiError:
     return failed_precondition(
         f"Volume '{volume.name}' is encrypted, and the request has no passphrase. Put it as "
         f"'{SECRET_PASSPHRASE}' into the Secret that the StorageClass names with "
-        "csi.storage.k8s.io/node-stage-secret-name and -namespace. If the volume has lost its "
+        "csi.storage.k8s.io/node-stage-secret-name and -namespace. If the class named none "
+        "when the claim was created, only a new claim gets the Secret. If the volume has lost its "
         "device here and has no node-publish Secret, delete all its Pods on this node."
     )
 

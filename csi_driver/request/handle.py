@@ -114,6 +114,6 @@ def parse_backup_handle(text: str) -> BackupHandle | None:
     if not url or not re.fullmatch("[^@]+@[^@]+", name):
         raise invalid(
             "The snapshotHandle of a backup is URL#VOLUME@NAME, like s3://bucket/prefix#data@monday."
-            " `curve backup list` shows the names."
+            " `curve backup list --from URL` shows the names."
         )
     return BackupHandle(repository_url("The first part of the snapshotHandle", url), name)

@@ -40,7 +40,8 @@ class Replacement:
         leader = self.metaservers.look()
         if not (places or stores or leader.joining(self.record.successors())):
             raise NotFoundError(
-                f"The node {node} has no data of this cluster.", "See: kubectl get pods -o wide"
+                f"The node {node} has no data of this cluster.",
+                f"See: kubectl -n {self.release.namespace} get pods -o wide",
             )
         must_share = not in_place and self._lacks_room(node, places)
         if in_place:
@@ -75,8 +76,8 @@ class Replacement:
         if life_of(node, self.release.nodes(), None, time.time()) in (Life.SERVING, Life.UNREADY):
             raise ConflictError(
                 f"The node {node} is in service, so its servers would come back to it.",
-                f"To give its data up, first run: kubectl drain {node}. If only its disk is "
-                "new, give --in-place.",
+                f"To give its data up, first run `kubectl drain {node} --ignore-daemonsets "
+                "--delete-emptydir-data`. If only its disk is new, give --in-place.",
             )
 
     def _check_is_in(self, node: str) -> None:

@@ -15,6 +15,7 @@ from csi_driver.operator.places import Phase, Place
 from csi_driver.operator.servers.plan import Do, Plan, Step
 from csi_driver.operator.servers.snapshot import Fate, Leader, Snapshot
 from csi_driver.operator.servers.stores import NoRoomError, Stores
+from curve_py.chart import operator_command
 from curve_py.errors import ConflictError, CurveError
 from curve_py.rules.health.findings import Finding
 from curve_py.rules.health.operator import reported
@@ -62,12 +63,12 @@ def _foretell(seen: Snapshot, plan: Plan) -> None:
         if is_gone or seen.fate_of(place) is Fate.IS_LOST:
             plan.lost.add(place.name)
         elif place.has_found_no_data:
-            command = f"run `curve-operator replace-node {node} --in-place` in the operator's Pod"
+            command = operator_command(f"replace-node {node} --in-place")
             text = (
                 f"The server {place.name} does not start, because its directory on {node} is empty."
             )
             mount = do(investigate(f"mount the data disk of {node}"))
-            give_up = if_decided("that disk is lost or new", investigate(command))
+            give_up = if_decided("that disk is lost or new", investigate(f"run `{command}`"))
             plan.findings.append(
                 reported("node_replacement_waits", place.name, text, mount, give_up)
             )

@@ -9,6 +9,7 @@ from curve_py.proto.health_pb2 import DeviceTrouble
 from curve_py.proto.meta_pb2 import ClusterStatus
 from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import after_plan, do, if_decided, investigate, placed, run
+from curve_py.rules.health.wording import in_its_log
 
 _REPLACE_PODS = (
     "delete the Pods that use it, unless the operator does (see `kubectl get events -A "
@@ -63,6 +64,10 @@ def _broken(trouble: DeviceTrouble) -> Draft:
             investigate("resolve the other findings, such as a full pool"),
             placed(investigate("stop its users and mount it again"), _REPLACE_PODS),
         ),
+        if_decided(
+            "this recurs, because the file system is damaged",
+            run("volume repair", trouble.volume_name, note="it waits for the next Pod's mount"),
+        ),
     )
 
 
@@ -86,7 +91,7 @@ def _missing(trouble: DeviceTrouble) -> Draft:
             "that node no longer needs it",
             placed(
                 run("volume detach", name, host=node),
-                f"run `curve volume detach {name}` in the agent's Pod on {node}",
+                "$text, where it was attached with --persist",
             ),
         ),
     )
@@ -98,7 +103,7 @@ def _waiting(trouble: DeviceTrouble) -> Draft:
         _subject(trouble),
         f"The agent on {trouble.node_id} has restarted and does not serve {trouble.path} of volume "
         f"'{trouble.volume_name}', so its I/O waits. {trouble.reason}",
-        do(investigate("resolve the other findings, and see that agent's log")),
+        do(in_its_log("resolve the other findings, and see that agent's log")),
     )
 
 

@@ -38,6 +38,7 @@ from curve_py.rules.health.stores import store_findings
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.transfers import transfer_findings
 from curve_py.rules.health.unreadable import unreadable_findings
+from curve_py.rules.health.wording import in_their_logs
 
 
 def diagnose(survey: Survey) -> HealthReport:
@@ -52,7 +53,7 @@ def unknown(what: str, cause: str) -> Draft:
         "",
         f"The state of {what} is unknown. {cause}",
         do(wait("a moment and ask again")),
-        otherwise(investigate("see the log of the leading metaserver")),
+        otherwise(in_their_logs("see the log of the leading metaserver", "metaserver")),
     )
 
 

@@ -19,6 +19,7 @@ from curve_py.rules.health.remedies import (
     run,
     step,
 )
+from curve_py.rules.health.wording import in_their_logs
 
 
 def gateway_findings(listed: GatewayList, *, is_one_machine: bool) -> Iterator[Draft]:
@@ -38,7 +39,10 @@ def gateway_findings(listed: GatewayList, *, is_one_machine: bool) -> Iterator[D
                 "export_not_served",
                 export.name,
                 f"The export of '{export.name}' is not being served. {export.problem}",
-                do(run("gateway show", export.name), investigate("see the logs of its gateways")),
+                do(
+                    run("gateway show", export.name),
+                    in_their_logs("see the logs of its gateways", "gateway"),
+                ),
             )
             continue
         if export.lost_hosts:

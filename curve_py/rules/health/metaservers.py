@@ -24,7 +24,7 @@ from curve_py.rules.health.remedies import (
     wait,
 )
 from curve_py.rules.health.survey import Survey
-from curve_py.rules.health.wording import host_of, some
+from curve_py.rules.health.wording import host_of, in_its_log, in_their_logs, some
 from curve_py.sizes import format_size
 from curve_py.types import uuid_text
 
@@ -44,8 +44,9 @@ def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError
     silent = [address for address, node in nodes.items() if isinstance(node, SILENT)]
     refusals = [n for n in (error, *nodes.values()) if isinstance(n, CurveError)]
     if refusal := next((each for each in refusals if not isinstance(each, SILENT)), None):
-        remedy = refusal.remedy or "See the log of the metaservers."
-        return finding("metaservers_refuse", "", refusal.message, do(investigate(remedy)))
+        logs = in_their_logs("see the log of the metaservers", "metaserver")
+        remedy = investigate(refusal.remedy) if refusal.remedy else logs
+        return finding("metaservers_refuse", "", refusal.message, do(remedy))
     answers = [each for each in nodes.values() if isinstance(each, pb.NodeStatus)]
     if answers and all(each.awaits_restore for each in answers):
         return finding(
@@ -80,7 +81,9 @@ def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError
             if_lost(silent, restore, disks="their disks are"),
         )
     last_resorts = [otherwise(*disks, *starts)] if silent else []
-    last_resorts.append(otherwise(investigate("check their logs and their peer addresses")))
+    last_resorts.append(
+        otherwise(in_their_logs("check their logs and their peer addresses", "metaserver"))
+    )
     if len(out) == len(nodes):
         last_resorts.append(if_lost(out, restore, disks="their disks are"))
     elif 2 * len(out) >= len(nodes):  # otherwise a majority has its data, and needs no rescue
@@ -121,7 +124,7 @@ def _leader_unreachable(leader: str, silent: Sequence[str]) -> Draft:
         "Nothing can be attached or changed from here.",
         do(step(Action.REPAIR_NETWORK, f"between this machine and {leader}", leader)),
         otherwise(
-            investigate("run `curve health` on another host, and check the leader's log", leader)
+            in_its_log("run `curve health` on another host, and check the leader's log", leader)
         ),
     )
 

@@ -32,7 +32,7 @@ _ACTIONS: dict[str, str] = {
     ),
     Action.RESCUE_METASERVER: f"rescue them as in 'When most metaservers are lost' in {RECOVERING}",
     Action.RESTORE_METADATA: (
-        f"$text, with the steps of 'When all metaservers are lost' in {RECOVERING}"
+        f"restore the metadata as in 'When all metaservers are lost' in {RECOVERING}"
     ),
     Action.REATTACH: "$text (for a claim, delete the Pods that use it)",
 }

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from curve_py.proto import policy_pb2 as pb
 from curve_py.records.policies import PolicyTrouble, policy_trouble
 from curve_py.rules.health.findings import Draft, finding
-from curve_py.rules.health.remedies import Advice, do, if_decided, investigate, run
+from curve_py.rules.health.remedies import Advice, do, if_decided, investigate, placed, run
 
 _PREDICATES = {
     "paused": "is paused",
@@ -42,10 +42,13 @@ def policy_findings(troubles: Iterable[pb.PolicyTrouble]) -> Iterator[Draft]:
 def _remedies(trouble: pb.PolicyTrouble) -> list[Advice]:
     name = trouble.policy
     look = investigate(f"see `curve protection --policy {name}`")
-    delete = if_decided("it is not needed", run("policy delete", name))
+    # The operator puts back what the chart's values declare.
+    undeclare = placed(None, "take it off the chart's value policies if it is there")
+    delete = if_decided("it is not needed", run("policy delete", name), undeclare)
     match trouble.kind:
         case "paused" if trouble.awaits_resume:
-            return [if_decided("the pause is over", run("policy resume", name)), delete]
+            unpause = placed(None, "remove `paused` from the chart's value policies if it is there")
+            return [if_decided("the pause is over", unpause, run("policy resume", name)), delete]
         case "paused":
             adopt = run("backup adopt", "--key", trouble.owner)
             return [if_decided("you trust all that the key has set up", adopt), delete]

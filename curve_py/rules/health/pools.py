@@ -13,6 +13,7 @@ from curve_py.rules.health.remedies import (
     if_decided,
     investigate,
     otherwise,
+    placed,
     run,
     step,
     wait,
@@ -68,7 +69,13 @@ def _pool_settings(pool: pb.Pool) -> Iterator[Draft]:
             pool.name,
             f"Pool '{pool.name}' has {format_size(taken)} of volumes, and its limits admit "
             f"{format_size(left) if left else 'no'} more.",
-            do(investigate("raise the limit with `curve pool update`")),
+            do(
+                placed(
+                    investigate("raise the limit with `curve pool update`"),
+                    "raise the limit in the chart's values (pool.quota, pool.overcommit or pools), "
+                    f"or with `curve pool update {pool.name}` if they do not set it",
+                )
+            ),
             if_decided("some volumes are not needed", investigate("delete them")),
         )
     if pool.replicas_misplaced:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
+from curve_py.chart import RECOVERING
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import Advice, do, investigate, placed, run
@@ -56,5 +57,8 @@ def _remedy(survey: Survey, hosts: Counter[str]) -> Advice:
     kept = {host_of(each.grpc_address): each for each in members}.values()
     crowded = (each.grpc_address for each in members if each not in kept)
     steps += [placed(run("metaserver remove", address), "") for address in crowded]
-    values = "raise the chart's value metaserver.replicas to 3, with the new ones in `joined`"
+    values = (
+        "raise the chart's value metaserver.replicas to 3, as at the end of 'Replacing a "
+        f"metaserver' in {RECOVERING}"
+    )
     return do(*steps, placed(None, values))

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from curve_py.durations import format_duration
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import Draft
-from curve_py.rules.health.remedies import do, investigate, otherwise, run, wait
+from curve_py.rules.health.remedies import do, investigate, otherwise, placed, run, wait
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import about, counted, disk_replacement, in_its_log, store_id
 
@@ -27,10 +27,12 @@ def _scrub_delay(chunkserver: pb.Chunkserver) -> Iterator[Draft]:
     if delay.running:
         predicate = f"has not finished its scrub within the interval of {interval}"
         first = wait("for the scrub, which `curve scrub status` shows")
-        check = investigate(
-            "check whether its disk is too slow or too busy, and add chunkservers or raise the "
-            "store option scrub_interval_s",
-            store_id(chunkserver),
+        more = "check whether its disk is too slow or too busy, and add chunkservers"
+        check = placed(
+            investigate(
+                f"{more} or raise the store option scrub_interval_s", store_id(chunkserver)
+            ),
+            f"{more} (the chart's value chunkserver.replicas)",
         )
     else:
         predicate = f"has not begun a scrub within the interval of {interval}"

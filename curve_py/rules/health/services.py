@@ -114,17 +114,13 @@ def _silent_exporter(exporter: SilentExporter) -> Draft:
 
 
 def _foreign(address: str) -> Draft:
+    back = "bring the earlier metaservers back, or restore the metadata"
     return finding(
         "chunkserver_foreign",
         address,
         f"The chunkserver {address} is refused, because it holds data that these metaservers do "
         "not know. They were probably bootstrapped anew. The data is unchanged.",
-        do(
-            investigate(
-                "bring the earlier metaservers back, or restore the metadata "
-                "(docs/guides/recovery.md)"
-            )
-        ),
+        do(placed(investigate(f"{back} (docs/guides/recovery.md)"), f"{back} ({RECOVERING})")),
         if_decided(
             "the data is not needed",
             placed(

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from curve_py.records.shares import ShareInfo, ShareList, ShareUsage
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Draft, finding
 from curve_py.rules.health.remedies import do, if_decided, investigate, placed, run
+from curve_py.rules.health.wording import in_its_log
 
 
 def share_findings(listed: ShareList, *, is_one_machine: bool) -> Iterator[Draft]:
@@ -17,7 +18,7 @@ def share_findings(listed: ShareList, *, is_one_machine: bool) -> Iterator[Draft
     servers = listed.servers_up
     for share in listed.shares:
         if share.problem:
-            first = investigate(
+            first = in_its_log(
                 f"See `curve share show {share.name}` and the log of its share server"
             )
             if not servers:
@@ -36,7 +37,7 @@ def share_findings(listed: ShareList, *, is_one_machine: bool) -> Iterator[Draft
         if share.warning:
             message = f"The server of share '{share.name}' reports a fault. {share.warning}"
             remedy = f"See the log of the share server on {share.server}."
-            yield finding("share_warning", share.name, message, do(investigate(remedy)))
+            yield finding("share_warning", share.name, message, do(in_its_log(remedy)))
         if share.stranded_mounts:
             yield finding(
                 "share_mounts_stranded",
@@ -45,7 +46,10 @@ def share_findings(listed: ShareList, *, is_one_machine: bool) -> Iterator[Draft
                 f"{', '.join(share.stranded_mounts[:5])} use the previous address, so they hang.",
                 do(
                     run("share show", share.name),
-                    investigate("on those machines, run `umount -f -l` and the shown command"),
+                    placed(
+                        investigate("on those machines, run `umount -f -l` and the shown command"),
+                        "$text (for a claim, delete the Pods that use it there instead)",
+                    ),
                 ),
             )
         if share.usage:

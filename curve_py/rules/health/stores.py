@@ -13,13 +13,14 @@ from curve_py.rules.health.remedies import (
     do,
     investigate,
     otherwise,
+    placed,
     run,
     step,
     wait,
     when_done,
 )
 from curve_py.rules.health.survey import Survey
-from curve_py.rules.health.wording import about, counted, short_id, store_id
+from curve_py.rules.health.wording import NEW_STORE, about, counted, short_id, store_id
 
 
 def store_findings(survey: Survey) -> Iterator[Draft]:
@@ -35,7 +36,7 @@ def store_findings(survey: Survey) -> Iterator[Draft]:
                 "store_copy_on_write",
                 f"has {store.copy_on_write_path} on Btrfs with copy-on-write. Overwrites can fill "
                 "that file system and stop the store",
-                do(investigate(rewrite, store_id(store))),
+                do(placed(investigate(rewrite, store_id(store)), NEW_STORE)),
             )
         if store.state == pb.CHUNKSERVER_STATE_UNSPECIFIED and not store.HasField("disk_fault"):
             why = "has not been heard yet by the leading metaserver, which is new or overloaded"

@@ -10,6 +10,12 @@ from curve_py.rules.health.remedies import Advice, RemedyStep, investigate, plac
 from curve_py.types import uuid_text
 
 OWN_MACHINE = {"127.0.0.1", "::1", "localhost"}
+NEW_STORE = (  # on Kubernetes, where nobody can stop a server to work on its files
+    "move the node's servers away, by adding a node and running `kubectl taint node $node "
+    "curve.storage/doomed:NoSchedule` and `kubectl drain $node --ignore-daemonsets "
+    "--delete-emptydir-data`, or follow 'Removing a chunkserver' in "
+    "docs/guides/kubernetes-operating.md"
+)
 _NAMES_MAX = 5
 
 
@@ -45,6 +51,11 @@ def in_its_log(text: str, subject: str = "") -> RemedyStep:
     return placed(investigate(text, subject), "$text (`$kubectl logs $pod`)")
 
 
+def in_their_logs(text: str, component: str) -> RemedyStep:
+    pods = f"-l app.kubernetes.io/component={component}"
+    return placed(investigate(text), f"$text (`$kubectl logs --prefix --tail=100 {pods}`)")
+
+
 def disk_growth(store: pb.Chunkserver) -> RemedyStep:
     return placed(
         run("disk grow", host=store.server),
@@ -55,11 +66,7 @@ def disk_growth(store: pb.Chunkserver) -> RemedyStep:
 
 def disk_replacement(what: str, subject: str = "") -> RemedyStep:
     return placed(
-        investigate(f"replace {what} with `curve disk replace OLD NEW`", subject),
-        "move the node's servers away, by adding a node and running `kubectl taint node $node "
-        "curve.storage/doomed:NoSchedule` and `kubectl drain $node --ignore-daemonsets "
-        "--delete-emptydir-data`, or follow 'Removing a chunkserver' in "
-        "docs/guides/kubernetes-operating.md",
+        investigate(f"replace {what} with `curve disk replace OLD NEW`", subject), NEW_STORE
     )
 
 

@@ -276,6 +276,9 @@ def test_remedies_name_only_the_commands_of_their_place(findings, release):
         if release:
             assert not HOST_COMMAND.search(found.remedy), f"use placed(): {found}"
             assert not any(step.host for step in steps), f"use placed(): {found}"
+            assert "store option" not in found.remedy, f"the chart sets none: {found}"
+            for step in (each for each in steps if re.search(r"\blogs?\b", each.text)):
+                assert re.search(r"`kubectl -n storage logs ", step.text), found
         else:
             assert "kubectl" not in found.remedy, found
 

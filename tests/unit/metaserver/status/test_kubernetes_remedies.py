@@ -153,3 +153,17 @@ def test_what_pods_run_names_a_host_command_only_by_place():
             if command.search(source := path.read_text()):
                 assert not list(unplaced(ast.parse(source))), path
     assert not command.search((ROOT / "deploy/helm/curve/files/alerts.yaml").read_text())
+
+
+def test_a_broken_mount_names_the_repair():
+    broken = {"kind": "KIND_MOUNT_BROKEN", "volume_name": "v", "on_kubernetes": True}
+    assert "is damaged, run `curve volume repair v`" in remedy("mount_broken", devices=[broken])
+
+
+def test_the_operators_commands_name_their_namespace_and_can_drain():
+    faulty = re.compile(
+        r"kubectl (get pod|describe pod|logs|exec|create secret|delete p(od|vc))"
+        r"|kubectl drain \S+ (?!--ignore-daemonsets --delete-emptydir-data)"
+    )
+    for path in (ROOT / "csi_driver/operator").rglob("*.py"):
+        assert not faulty.findall(ast.unparse(ast.parse(path.read_text()))), path
