@@ -300,7 +300,7 @@ def _restore_metadata(given: argparse.Namespace) -> int:
         wait_seconds=_RESTORE_SECONDS, dry_run=given.dry_run, allow_missing=given.allow_missing
     )
     with MetaClient(addresses, Credential.load(known["CURVE_SECRET_FILE"])) as client:
-        restore = Restore(record.release, client, addresses, record, partial(print, flush=True))
+        restore = Restore(client, addresses, record, partial(print, flush=True))
         with _kubernetes_errors():
             report = restore.run(request, given.accept_loss)
     print("\n".join(report_lines(report, STORES, given.dry_run)))

@@ -13,6 +13,7 @@ from lightkube.resources.storage_v1 import StorageClass
 
 from csi_driver.operator.fitness import listed
 from csi_driver.operator.node_life import MANAGED_LABEL, NodeState
+from csi_driver.operator.objects import name_of
 from csi_driver.operator.places import Place
 from csi_driver.operator.release import Release
 from curve_py.errors import ConfigError, ConflictError
@@ -73,12 +74,9 @@ def findings(nodes: Mapping[str, NodeState], places: Sequence[Place]) -> list[Fi
 
 
 def network_class(classes: Iterable[StorageClass]) -> str:
-    known = [
-        (NETWORK_PROVISIONERS.index(each.provisioner), each.metadata.name or "")
-        for each in classes
-        if each.metadata and each.provisioner in NETWORK_PROVISIONERS
-    ]
-    return min(known)[1] if known else ""
+    known = [each for each in classes if each.provisioner in NETWORK_PROVISIONERS]
+    ranked = [(NETWORK_PROVISIONERS.index(each.provisioner), name_of(each)) for each in known]
+    return min(ranked)[1] if ranked else ""
 
 
 def _danger(nodes: Mapping[str, NodeState], with_data: Set[str]) -> str:

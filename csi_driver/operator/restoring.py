@@ -16,7 +16,6 @@ from dataclasses import dataclass
 from csi_driver.operator.founding import RESTORING, Record, is_formed
 from csi_driver.operator.node_life import Life, life_of
 from csi_driver.operator.places import Place, places_of
-from csi_driver.operator.release import Release
 from csi_driver.operator.servers.executor import discard
 from curve_py import clock
 from curve_py.errors import ConflictError, CurveError, CurveTimeoutError
@@ -30,7 +29,6 @@ _LOOK_SECONDS = 1.0
 
 @dataclass(frozen=True, slots=True)
 class Restore:
-    release: Release
     client: MetaClient
     addresses: Sequence[str]
     record: Record
@@ -62,7 +60,7 @@ class Restore:
             self.record.patch({"data": {**new, RESTORING: "\n".join(listed)}})
         for place in (each for each in places if each.successor_id in listed):
             self.note(f"{place.name} starts with an empty claim.")
-            discard(self.release, place)
+            discard(self.record.release, place)
         self._await_leader()
         report: pb.RestoreReport = self.client.call("RestoreMetadata", request)
         if len(self._nodes()) == len(self.addresses):  # else one has yet to start
@@ -70,7 +68,7 @@ class Restore:
         return report
 
     def _places(self) -> list[Place]:
-        places = places_of(self.release.server_claims(), self.release.pods())
+        places = places_of(self.record.release.server_claims(), self.record.release.pods())
         return [each for each in places if each.is_metaserver and not each.heir_of]
 
     def _nodes(self) -> list[NodeStatus]:
@@ -82,7 +80,7 @@ class Restore:
 
     def _check_are_lost(self, places: Sequence[Place]) -> None:
         """A metaserver that is only down must keep its claim."""
-        nodes = self.release.nodes()
+        nodes = self.record.release.nodes()
         for place in places:
             is_gone = place.node not in nodes
             is_up = life_of(place.node, nodes, None, time.time()) is Life.SERVING

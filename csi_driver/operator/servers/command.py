@@ -121,9 +121,8 @@ class Replacement:
     def _specs(self, places: Sequence[Place]) -> list[PodSpec]:
         """Of the chunkservers' Pods, except those that wait for a free node (auto_stores.py)."""
         names = {p.set_name for p in places if not (p.is_metaserver or p.is_automatic)}
-        return [
-            pod_spec_of(each) for name, each in self.release.statefulsets().items() if name in names
-        ]
+        sets = self.release.statefulsets()
+        return [pod_spec_of(sets[name]) for name in names & sets.keys()]
 
 
 def _check_are_down(stores: Sequence[ChunkserverInfo]) -> None:

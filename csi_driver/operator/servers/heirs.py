@@ -24,22 +24,22 @@ from csi_driver.operator.node_life import HOSTNAME_LABEL, NodeState
 from csi_driver.operator.objects import name_of, volume_of
 from csi_driver.operator.places import DATA_NOTES, HEIR_OF, OFFERED_NODES, REVISION, Place
 from csi_driver.operator.release import Release
+from csi_driver.operator.servers.snapshot import Snapshot
 
 
 @dataclass(frozen=True, slots=True)
 class Heirs:
     release: Release
-    sets: Mapping[str, StatefulSet]
-    nodes: Mapping[str, NodeState]
+    seen: Snapshot
     owner_name: str  # of a ConfigMap of the chart, so that an uninstall stops the heirs too
 
     def create(self, place: Place, node_names: str) -> None:
         name = f"{place.name}-{secrets.token_hex(2)}"
         notes = {HEIR_OF: place.uid, OFFERED_NODES: node_names}
-        self._create_claim(self.sets[place.set_name], "data", name, notes)
+        self._create_claim(self.seen.sets[place.set_name], "data", name, notes)
 
     def start(self, heir: Place) -> None:
-        statefulset = self.sets[heir.set_name]
+        statefulset = self.seen.sets[heir.set_name]
         for kind in _claim_templates(statefulset).keys() - self._claims(heir.name).keys():
             self._create_claim(statefulset, kind, heir.name, {})
         if metadata := self.release.owned(heir.name, self.owner_name):
@@ -80,7 +80,7 @@ class Heirs:
         self.release.api.create(PersistentVolumeClaim(metadata=metadata, spec=spec))
 
     def _pod(self, heir: Place, owned: ObjectMeta) -> Pod:
-        statefulset = self.sets[heir.set_name]
+        statefulset = self.seen.sets[heir.set_name]
         made = copy.deepcopy(statefulset.spec.template.to_dict())
         # Kubernetes cannot scale this owner, so it keeps the budget closed while the heir exists.
         made["metadata"] |= {
@@ -96,7 +96,9 @@ class Heirs:
         ]
         if not heir.volume:
             names = heir.notes[OFFERED_NODES].split()
-            hosts = [self.nodes.get(n, NodeState()).labels.get(HOSTNAME_LABEL, n) for n in names]
+            hosts = [
+                self.seen.nodes.get(n, NodeState()).labels.get(HOSTNAME_LABEL, n) for n in names
+            ]
             term = {
                 "matchExpressions": [{"key": HOSTNAME_LABEL, "operator": "In", "values": hosts}]
             }

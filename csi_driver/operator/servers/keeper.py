@@ -55,7 +55,7 @@ class Keeper:
             self.release,
             self.metaservers,
             self.record,
-            Heirs(self.release, seen.sets, seen.nodes, self.budget),
+            Heirs(self.release, seen, self.budget),
             Evictions(self.release, self.budget, seen.places),
             seen,
             self.present_nodes,

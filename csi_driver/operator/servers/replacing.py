@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from csi_driver.operator.node_life import Life, NodeState
-from csi_driver.operator.places import Phase, Place
+from csi_driver.operator.places import LEAVING, Phase, Place
 from csi_driver.operator.servers.plan import Do, Plan, Step
 from csi_driver.operator.servers.snapshot import Fate, Leader, Snapshot
 from csi_driver.operator.servers.stores import NoRoomError, Stores
@@ -116,7 +116,11 @@ def _move_metaservers(
         successor = seen.successors.get(place.ordinal)
         if successor and successor not in voters:
             _try(seen, plan, place, partial(_admit, plan, leader, place, successor))
-        if fate is not Fate.STAYS and place in movable and successor != place.successor_id:
+        if successor == place.successor_id or place not in movable:
+            continue
+        if fate is Fate.STAYS:
+            Stores(seen, plan).keep(place)
+        else:
             step = partial(_appoint, seen, plan, leader, place, is_settled)
             is_settled &= not _try(seen, plan, place, step)
             plan.held |= {place.node} if is_alone and fate is Fate.LEAVES else set()
@@ -134,9 +138,11 @@ def _appoint(seen: Snapshot, plan: Plan, leader: Leader, place: Place, is_settle
     if old.state == "voter" and not is_settled:
         return "Another metaserver is being replaced."
     leader.check_majority_without(place)
-    text = f"A new metaserver replaces the one on {place.node}."
-    first = Step(Do.TELL, place, "ServerLeaves", text), Step(Do.APPOINT, place)
-    plan.stop(Do.DISCARD, place, *first, is_serving=old.is_up)
+    if not place.is_leaving:  # so it goes on if a drain evicts it, and its Node is deleted at once
+        text = f"A new metaserver replaces the one on {place.node}."
+        plan.do(Do.TELL, place, "ServerLeaves", text)
+        plan.do(Do.NOTE, place, LEAVING, f"{Phase.LEAVING} {seen.time:.0f}")
+    plan.stop(Do.DISCARD, place, Step(Do.APPOINT, place), is_serving=old.is_up)
     return "The old metaserver stops."
 
 

@@ -25,10 +25,11 @@ from csi_driver.operator.places import (
     is_tied_to,
 )
 from csi_driver.operator.servers.keeper import Keeper
-from csi_driver.operator.servers.plan import Plan
+from csi_driver.operator.servers.plan import Do, Plan
 from csi_driver.operator.servers.planner import _overdue, make_plan
-from csi_driver.operator.servers.snapshot import Fate
+from csi_driver.operator.servers.snapshot import Fate, Leader
 from curve_py import clock
+from curve_py.client.members.operations import ListedMetaserver
 
 SERVING, CORDONED = NodeState(machine="old"), NodeState(is_cordoned=True)
 UNKNOWN = NodeState(ready="Unknown")
@@ -277,3 +278,20 @@ def test_the_report_has_each_pod_with_only_its_own_plans():
     assert [list(each.server_ids) for each in pods] == [["id-g"], ["id-r"], ["id-l"], ["m", "next"]]
     plans = [[field.name for field, _ in each.ListFields()][3:] for each in pods]
     assert plans == [["growth"], ["restart"], ["replacement", "is_lost"], []]
+
+
+def test_a_metaserver_that_has_begun_to_leave_is_replaced_although_its_node_is_deleted_at_once():
+    def actions(notes, node):
+        places = [place("a", "m-0", notes), place("b", "m-1"), place("c", "m-2")]
+        members = [ListedMetaserver(n, n, "", "voter", False, n != "0") for n in "012"]
+        seen = scene(places, a=node, b=SERVING, c=SERVING, d=SERVING)
+        lives = {**seen.lives, "a": life_of("a", seen.nodes, None, NOW)}
+        seen = replace(seen, lives=lives, leader=Leader([], members, [*"012"], [3]))
+        plan = make_plan(seen, {}, NOW)
+        noted = [step.text for step in plan.steps if step.name == LEAVING]
+        return noted, [step.action for stop in plan.stops for step in stop.steps]
+
+    [note], _ = actions({}, DISRUPTED)
+    assert actions({}, None) == ([], [])
+    assert actions({LEAVING: note}, None) == ([], [Do.APPOINT, Do.DISCARD])
+    assert actions({LEAVING: note}, SERVING) == ([None], [])
