@@ -226,6 +226,9 @@ def test_a_mounted_file_system_waits_and_its_log_is_replayed(cluster, node):
     request_repair(cluster, "dirty-log")
     node.use(volume, XFS)
     assert not snapshots_of(cluster, "dirty-log")
+    assert (
+        "has not ended" in cluster.run("volume", "repair", "dirty-log", "--last", json=False).stderr
+    )
     node.shell(f"cd {target}; echo kept >file; sync file; xfs_io -x -c 'shutdown -f' .")
     node.end_use(volume)
     assert (node.use(volume, XFS) / "file").read_text() == "kept\n"

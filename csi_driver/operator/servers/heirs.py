@@ -95,16 +95,12 @@ class Heirs:
             for kind in _claim_templates(statefulset)
         ]
         if not heir.volume:
-            names = heir.notes[OFFERED_NODES].split()
-            hosts = [
-                self.seen.nodes.get(n, NodeState()).labels.get(HOSTNAME_LABEL, n) for n in names
-            ]
-            term = {
-                "matchExpressions": [{"key": HOSTNAME_LABEL, "operator": "In", "values": hosts}]
-            }
-            made["spec"].setdefault("affinity", {})["nodeAffinity"] = {
-                "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}
-            }
+            nodes, names = self.seen.nodes, heir.notes[OFFERED_NODES].split()
+            hosts = [nodes.get(n, NodeState()).labels.get(HOSTNAME_LABEL, n) for n in names]
+            on_host = {"key": HOSTNAME_LABEL, "operator": "In", "values": hosts}
+            terms = {"nodeSelectorTerms": [{"matchExpressions": [on_host]}]}
+            affinity = {"requiredDuringSchedulingIgnoredDuringExecution": terms}
+            made["spec"].setdefault("affinity", {})["nodeAffinity"] = affinity
         pod = Pod.from_dict(made)
         assert isinstance(pod, Pod)
         return pod

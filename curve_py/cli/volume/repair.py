@@ -13,7 +13,7 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
 from curve_py.client import Cluster
-from curve_py.errors import ConflictError, NotFoundError
+from curve_py.errors import BusyError, ConflictError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.repairs import REQUEST_MINUTES, Repair, RepairState, repair_of
 
@@ -41,6 +41,8 @@ def run(
             volume = cluster.client.call("RequestRepair", pb.RequestRepairRequest(name=name))
         told = ""
         while (repair := _latest(volume)).is_open:
+            if last:
+                raise BusyError(f"The repair of '{name}' has not ended.", _progress(volume, repair))
             if (news := _progress(volume, repair)) != told:
                 output.note(told := news)
             clock.sleep(_POLL_SECONDS)

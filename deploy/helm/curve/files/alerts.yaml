@@ -311,8 +311,7 @@ groups:
         annotations:
           summary: The scrub of store {{ $labels.store }} has missed its interval.
           remedy: >-
-            `curve scrub status` shows its progress. Check the disk, add chunkservers, or raise the
-            store option `scrub_interval_s`.
+            `curve scrub status` shows its progress, and `curve health` names the remedy.
 
   - name: curve-volumes
     rules:

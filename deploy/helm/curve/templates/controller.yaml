@@ -104,6 +104,7 @@ spec:
             {{- end }}
             - --timeout=60s
             - --worker-threads=32
+            - --retry-interval-max=30s   # A claim binds soon after its Event's remedy was followed.
           securityContext: &restricted
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
