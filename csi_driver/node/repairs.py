@@ -89,4 +89,4 @@ def naming_the_repair(volume: pb.Volume, *, reads_only: bool) -> Iterator[None]:
         remedy = repair_remedy(volume.name)
         if reads_only:
             remedy += " Then start one Pod that has write access to the volume, and no other."
-        raise MountError("damaged", f"{error.message} {remedy}") from None
+        raise MountError("damaged", f"{error.message.rstrip('.')}. {remedy}") from None

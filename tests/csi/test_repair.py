@@ -247,7 +247,9 @@ def test_a_log_that_cannot_be_replayed_is_discarded(cluster, node):
     request_repair(cluster, "bad-log")
     assert (node.use(volume, XFS) / "d/file").read_text() == "kept\n"
     assert "it is discarded" in cluster.curve("volume", "repair", "bad-log", "--last")["output"]
-    remove_with_snapshots(cluster, node, "bad-log", volume)
+    cluster.curve("snapshot", "delete", *snapshots_of(cluster, "bad-log"))
+    assert cluster.curve("volume", "repair", "bad-log", "--last")["snapshots"] == []
+    remove(node, volume)
 
 
 @pytest.mark.parametrize("kind", ["ext4", "xfs"])

@@ -29,9 +29,9 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Take a snapshot of a claim or share, and repair its file system.
+    """Take a snapshot of a claim's volume or a share, and repair its file system.
 
-    The node that next mounts it runs the checker, which may drop damaged files.
+    It waits until the node that next mounts it has run the checker, which may drop damaged files.
     """
     output = Output(json)
     with Cluster.connect(dir) as cluster:
@@ -48,7 +48,8 @@ def run(
             clock.sleep(_POLL_SECONDS)
             question = pb.GetVolumeRequest(volume_id=volume.id)
             volume = cluster.client.call("GetVolume", question, _ANSWER_SECONDS)
-    snapshots = [f"{volume.name}@{each}" for each in repair.snapshots]
+        kept = {each.name for each in cluster.snapshots().list(volume.name)}
+    snapshots = [name for each in repair.snapshots if (name := f"{volume.name}@{each}") in kept]
     lines = [*repair.output.splitlines(), *_about_snapshots(snapshots)]
     if repair.failure:
         for line in lines:

@@ -61,7 +61,7 @@ def _broken(trouble: DeviceTrouble) -> Draft:
         f"Pods on {trouble.node_id} cannot use their mount of volume '{trouble.volume_name}'. "
         f"{trouble.reason}",
         do(
-            investigate("resolve the other findings, such as a full pool"),
+            investigate("resolve any other finding, such as a full pool"),
             placed(investigate("stop its users and mount it again"), _REPLACE_PODS),
         ),
         if_decided(

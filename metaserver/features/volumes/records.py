@@ -177,8 +177,8 @@ def freeing(volume: Volume, attachment: Attachment | None = None) -> str:
     node_id = attachment.node_id if attachment else volume.publications[0].node_id
     if attachment is None or volume.publication(node_id):
         return (
-            f"End the pods that use it; where Kubernetes has forgotten it, use "
-            f"{unpublishing(volume.name)}"
+            "End the pods that use it, and try again once Kubernetes has detached it; where "
+            f"Kubernetes has forgotten it, use {unpublishing(volume.name)}"
         )
     if node_id:
         return f"Unmount it on {node_id}, then run `curve volume detach {volume.name}` there"
