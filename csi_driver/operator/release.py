@@ -27,6 +27,7 @@ from csi_driver.operator.objects import Object, marks_of, meta, name_of
 
 INSTANCE_LABEL = "app.kubernetes.io/instance"
 COMPONENT_LABEL = "app.kubernetes.io/component"
+SERVERS = ["metaserver", "chunkserver"]  # components
 _VALUES_ANNOTATION = "curve.storage/values-digest"
 _Named = TypeVar("_Named", ConfigMap, Lease, PersistentVolumeClaim, PodDisruptionBudget, Secret)
 
@@ -116,8 +117,7 @@ class Release:
                 self.api.delete(PersistentVolumeClaim, name_of(claim), namespace=self.namespace)
 
     def server_claims(self) -> list[PersistentVolumeClaim]:
-        servers = in_(["metaserver", "chunkserver"])
-        labels: LabelSelector = {INSTANCE_LABEL: self.name, COMPONENT_LABEL: servers}
+        labels: LabelSelector = {INSTANCE_LABEL: self.name, COMPONENT_LABEL: in_(SERVERS)}
         return list(self.api.list(PersistentVolumeClaim, namespace=self.namespace, labels=labels))
 
     def pods(self) -> list[Pod]:
@@ -125,9 +125,10 @@ class Release:
         return list(self.api.list(Pod, namespace=self.namespace, labels=labels))
 
     def statefulsets(self) -> dict[str, StatefulSet]:
+        """Those of the servers. Kubernetes itself restarts the gateways."""
         labels: LabelSelector = {**self.labels}
         listed = self.api.list(StatefulSet, namespace=self.namespace, labels=labels)
-        return {name_of(each): each for each in listed}
+        return {name_of(each): each for each in listed if _component(each) in SERVERS}
 
     def are_applied(self, statefulsets: Iterable[StatefulSet]) -> bool:
         """They are not while Helm is between two revisions."""
@@ -143,10 +144,14 @@ def pod_spec_of(statefulset: StatefulSet) -> PodSpec:
     return statefulset.spec.template.spec
 
 
+def _component(statefulset: StatefulSet) -> str:
+    return (statefulset.spec.selector.matchLabels or {}).get(COMPONENT_LABEL, "")
+
+
 def pod_names(statefulsets: Iterable[StatefulSet], component: str = "") -> set[str]:
     return {
         f"{name_of(each)}-{ordinal}"
         for each in statefulsets
-        if component in ("", (each.spec.selector.matchLabels or {})[COMPONENT_LABEL])
+        if component in ("", _component(each))
         for ordinal in range(each.spec.replicas or 0)
     }

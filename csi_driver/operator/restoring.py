@@ -98,6 +98,6 @@ class Restore:
         ):
             raise CurveTimeoutError(
                 f"The new metaservers have no leader after {START_SECONDS:g} s.",
-                f"See `kubectl -n {self.release.namespace} describe pod -l "
+                f"See `kubectl -n {self.record.release.namespace} describe pod -l "
                 "app.kubernetes.io/component=metaserver`, and repeat the command.",
             )

@@ -15,7 +15,7 @@ from lightkube.models.policy_v1 import PodDisruptionBudgetSpec
 from lightkube.resources.policy_v1 import PodDisruptionBudget
 
 from csi_driver.operator.places import MAY_STOP, Place
-from csi_driver.operator.release import COMPONENT_LABEL, INSTANCE_LABEL, Release
+from csi_driver.operator.release import COMPONENT_LABEL, INSTANCE_LABEL, SERVERS, Release
 
 _log = logging.getLogger(__name__)
 
@@ -46,7 +46,7 @@ class Evictions:
         selector = {
             "matchLabels": {INSTANCE_LABEL: self._release.name},
             "matchExpressions": [
-                {"key": COMPONENT_LABEL, "operator": "In", "values": ["metaserver", "chunkserver"]},
+                {"key": COMPONENT_LABEL, "operator": "In", "values": SERVERS},
                 {"key": MAY_STOP, "operator": "DoesNotExist"},
             ],
         }

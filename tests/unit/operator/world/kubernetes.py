@@ -69,6 +69,12 @@ class Kubernetes:
             metadata = {"name": f"curve-{kind}", "labels": labels, "annotations": notes}
             self.objects.add("StatefulSet", {"metadata": metadata, "spec": spec})
         self.upgrade(*SERVERS)
+        self._sets = [f"curve-{kind}" for kind in SERVERS]
+        other = {"selector": {"matchLabels": {COMPONENT: "gateway"}}}  # the operator must ignore it
+        gateways = {"metadata": {"name": "curve-gateway", "annotations": None}, "spec": other}
+        self.objects.add(
+            "StatefulSet", merged(self.objects["StatefulSet"][self._sets[0]], gateways)
+        )
 
     def upgrade(self, *kinds):
         self.revision += 1
@@ -100,7 +106,7 @@ class Kubernetes:
         covered = [p for p in self.pods() if kind_of(p) in SERVERS and MAY_STOP not in labels_of(p)]
         if any("ownerReferences" in each["metadata"] for each in covered):
             return False  # Kubernetes cannot count the Pods that an heir's owner should have
-        expected = sum(each["spec"]["replicas"] for each in self.objects["StatefulSet"].values())
+        expected = sum(self.objects["StatefulSet"][name]["spec"]["replicas"] for name in self._sets)
         healthy = sum(map(is_ready, covered)) - is_ready(pod)
         return healthy >= expected - budgets["curve-servers"]["spec"]["maxUnavailable"]
 
@@ -126,7 +132,7 @@ class Kubernetes:
                 self.objects.change("Node", name, {"status": {"conditions": conditions}})
 
     def _keep_statefulsets(self):
-        for each in self.objects["StatefulSet"].values():
+        for each in map(self.objects["StatefulSet"].get, self._sets):
             template = each["spec"]["template"]
             for name in (
                 f"{each['metadata']['name']}-{n}" for n in range(each["spec"]["replicas"])
