@@ -63,7 +63,7 @@ class Failover:
         self._deleted: set[str] = set()  # nodes that have attachments, but no Node
         self._silent_at: dict[str, float] = {}  # when each node was last Unknown, if recently
         self._looks: dict[tuple[str, bool | None], float] = {}  # by node and whether it was heard
-        self.plans: Mapping[str, str] = {}  # by node, for plans.py; it is replaced, never changed
+        self.plans: Mapping[str, str] = {}  # by node, for health; it is replaced, never changed
 
     def start(self) -> None:
         supervisor.keep_in_thread("failover", self._run)

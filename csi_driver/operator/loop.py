@@ -21,7 +21,7 @@ from lightkube.resources.apps_v1 import StatefulSet
 from lightkube.resources.core_v1 import PersistentVolumeClaim, Secret
 from prometheus_client import CollectorRegistry
 
-from csi_driver.operator import auto_stores, host_directories, managed_nodes, pruning
+from csi_driver.operator import auto_stores, host_directories, managed_nodes
 from csi_driver.operator.claim_growth import ClaimGrowth
 from csi_driver.operator.declarations import Declarations, Entry
 from csi_driver.operator.failover import Failover
@@ -141,7 +141,7 @@ class Operator:
             names = settings.uninstall_guard, settings.budget
             self._lacks_guard = not create_uninstall_guard(release, *names)
         keyring = self._security.publish()
-        pruning.protect(release, claims)
+        release.protect(claims)
         keeper, declarations = self._duties = self._duties or self._begin(Credential(keyring))
         client = keeper.metaservers.cluster.client
         if keyring != client.credential.held():

@@ -159,9 +159,9 @@ class NodeChecks:
             annotations=release.annotations,
             # `kubectl drain` refuses a Pod without a controller.
             ownerReferences=[
-                OwnerReference("v1", "Pod", self._own_pod, own.uid, controller=True)
-                for own in (pod.metadata for pod in pods)
-                if own and own.uid and own.name == self._own_pod
+                OwnerReference("v1", "Pod", self._own_pod, meta(pod).uid or "", controller=True)
+                for pod in pods
+                if name_of(pod) == self._own_pod
             ],
         )
         spec = fitness.pod_spec(self._plan.pod, nodeName=name, containers=containers)

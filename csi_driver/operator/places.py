@@ -58,7 +58,8 @@ class Place:
         self.name, self.claim, self.pod = name, claim, pod
         self.uid = meta(claim).uid or ""
         self.notes, self.volume = marks_of(claim), volume_of(claim)
-        self.is_metaserver = self.notes.get(COMPONENT_LABEL) == "metaserver"
+        self.component = self.notes.get(COMPONENT_LABEL, "")
+        self.is_metaserver = self.component == "metaserver"
         self.is_automatic = _AUTO_LABEL in self.notes
         self.is_deleted = bool(meta(claim).deletionTimestamp)
         # Its data is on its node's own disk, or on a network disk. An unbound claim has neither.

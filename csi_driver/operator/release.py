@@ -65,6 +65,12 @@ class Release:
             "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
         }
 
+    def protect(self, claims: Iterable[PersistentVolumeClaim]) -> None:
+        """Gives `annotations` to the claims that lack them. The user's own values stay."""
+        for claim in claims:
+            for key in self.annotations.keys() - marks_of(claim).keys():
+                self.mark(claim, key, self.annotations[key])
+
     def metadata(self, name: str) -> ObjectMeta:
         return ObjectMeta(
             name=name, namespace=self.namespace, labels=self.labels, annotations=self.annotations
@@ -145,7 +151,7 @@ def pod_spec_of(statefulset: StatefulSet) -> PodSpec:
 
 
 def _component(statefulset: StatefulSet) -> str:
-    return (statefulset.spec.selector.matchLabels or {}).get(COMPONENT_LABEL, "")
+    return str((statefulset.spec.selector.matchLabels or {}).get(COMPONENT_LABEL))
 
 
 def pod_names(statefulsets: Iterable[StatefulSet], component: str = "") -> set[str]:

@@ -92,18 +92,20 @@ class IdlePods:
         """
         groups: dict[tuple[str, str], list[Place]] = {}
         for place in sorted(homeless, key=lambda each: each.name):
-            groups.setdefault((_kind(place), place.node), []).append(place)
+            groups.setdefault((place.component, place.node), []).append(place)
         wanted = {group[0].name + _PLACEHOLDER: group for group in groups.values()}
         for name, pod in _of_component(self.seen.pods, _PLACEHOLDER).items():
-            kinds = {_kind(place) for place in wanted.pop(name, ())}
+            kinds = {place.component for place in wanted.pop(name, ())}
             taken = {
-                place.node for place in self.seen.places if place.node and _kind(place) in kinds
+                place.node for place in self.seen.places if place.node and place.component in kinds
             }
             if not kinds or has_ended(pod) or node_of(pod) in taken:
                 self.release.delete_pod(name, grace_seconds=0)
         for name, [first, *others] in wanted.items():
-            spec = self._placeholder_spec(self.seen.spec_of(first), _kind(first), 1 + len(others))
-            if error := self._create(name, _kind(first) + _PLACEHOLDER, spec):
+            spec = self._placeholder_spec(
+                self.seen.spec_of(first), first.component, 1 + len(others)
+            )
+            if error := self._create(name, first.component + _PLACEHOLDER, spec):
                 api = self.release.api
                 record_event(api, first.claim, "PlaceholderRefused", str(error), is_warning=True)
 
@@ -139,10 +141,6 @@ class IdlePods:
             )
         ]
         return spec
-
-
-def _kind(place: Place) -> str:
-    return "metaserver" if place.is_metaserver else "chunkserver"
 
 
 def _idle_spec(names: Sequence[str], server: core.PodSpec) -> core.PodSpec:
