@@ -288,7 +288,7 @@ def test_images_that_cannot_be_loaded_on_demand_are_refused(node, tmp_path):
     with plain_server(tmp_path) as server:
         for status, capability, url, cause in [
             (Status.INVALID_ARGUMENT, BLOCK, f"{server}/disk.raw", "Range"),
-            (Status.INVALID_ARGUMENT, BLOCK, f"file://{tmp_path}/disk.raw", "curve volume import"),
+            (Status.INVALID_ARGUMENT, BLOCK, f"file://{tmp_path}/disk.raw", "Put a local file"),
             (Status.INVALID_ARGUMENT, many, f"{server}/disk.raw", "A share"),
             (Status.NOT_FOUND, BLOCK, f"{server}/typo.raw", "typo.raw"),
         ]:

@@ -7,7 +7,7 @@ import os
 import subprocess
 
 import pytest
-from harness.nodes.csi import MIB, mount_capability, remove
+from harness.nodes.csi import MIB, mount_capability, remove, unmount_by_hand
 from harness.wait import eventually
 
 from curve_py.types import BLOCK_BYTES
@@ -86,7 +86,8 @@ def test_a_mount_of_an_earlier_driver(node, stored):
     path = node.staging_path(volume)
     node.kill_driver()
     device = node.devices()[0].device
-    script = f"umount {path} && rmdir {path} && mkdir {path} && mount {device} {path}"
+    unmount_by_hand(path)
+    script = f"rmdir {path} && mkdir {path} && mount {device} {path}"
     subprocess.run(["sh", "-c", script], check=True)
     (path / "kept").write_text("kept")
     node.start_driver()

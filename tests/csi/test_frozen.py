@@ -3,7 +3,7 @@
 import subprocess
 
 import pytest
-from harness.nodes.csi import mount_capability, remove
+from harness.nodes.csi import mount_capability, remove, unmount_by_hand
 
 
 @pytest.fixture(params=["ext4", "xfs"])
@@ -50,11 +50,11 @@ def test_it_is_thawed_when_its_last_pod_goes_and_not_before(node, frozen):
 
 def test_one_that_has_lost_its_mounts_is_staged_and_unstaged(node, frozen):
     volume, how = frozen
-    unmount = ["umount", node.target(volume), node.staging_path(volume)]
-    subprocess.run(unmount, check=True)
+    mounts = node.target(volume), node.staging_path(volume)
+    unmount_by_hand(*mounts)
     assert not thaw(node.use(volume, how))
 
     subprocess.run(["fsfreeze", "--freeze", node.target(volume)], check=True)
-    subprocess.run(unmount, check=True)
+    unmount_by_hand(*mounts)
     node.end_use(volume)
     assert node.devices() == []

@@ -21,6 +21,7 @@ from harness.nodes.csi import (
     mount_capability,
     refusal,
     remove,
+    unmount_by_hand,
 )
 from harness.nodes.damage import NAMELESS_DIRECTORY, damage, request_repair
 from harness.wait import eventually
@@ -114,7 +115,7 @@ def test_the_next_pod_has_what_a_failed_call_had_taken_away_already(node: CsiNod
     volume = node.create("taken-away", MOUNT)
     (node.use(volume, MOUNT) / "file").write_bytes(b"f")
     node.unmount(volume)
-    node.shell(f"umount {node.staging_path(volume)}")
+    unmount_by_hand(node.staging_path(volume))
     with AgentClient(node.agent_socket) as agent:
         agent.detach(volume_id=node.devices()[0].volume_id, force=True)
     assert (node.mount(volume, MOUNT) / "file").read_bytes() == b"f"

@@ -11,7 +11,15 @@ from pathlib import Path
 
 import grpc
 import pytest
-from harness.nodes.csi import GIB, MIB, CsiNode, Mode, block_capability, mount_capability
+from harness.nodes.csi import (
+    GIB,
+    MIB,
+    CsiNode,
+    Mode,
+    block_capability,
+    mount_capability,
+    unmount_by_hand,
+)
 from harness.nodes.csi_volumes import Writer, expand, expand_here, file_system_bytes
 from harness.wait import eventually
 
@@ -425,7 +433,7 @@ def test_staged_over_nothing_and_only_once(node: CsiNode) -> None:
 
     refused(capability, path)
     assert (path / "lost+found").exists()
-    subprocess.run(["umount", str(path)], check=True)
+    unmount_by_hand(path)
     refused(mount_capability("xfs", mount_flags=("no-such-flag",)), path)
     node.stage(volume, capability, context)
     refused(capability, other)
@@ -453,7 +461,7 @@ def test_a_number_that_was_used_again(node: CsiNode) -> None:
         node.stage(lost, capability, node.publish(lost, capability))
         (device,) = node.devices()
         if kind == "mount":
-            subprocess.run(["umount", str(node.staging_path(lost))], check=True)
+            unmount_by_hand(node.staging_path(lost))
         subprocess.run(["losetup", "--detach", device.device], check=True)
         eventually(lambda: node.devices()[0].state == agent_pb2.DEVICE_STATE_LOST)
         eventually(lambda: not node.loops())

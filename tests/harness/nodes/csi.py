@@ -16,6 +16,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -87,6 +88,13 @@ def write_synced(path, data, offset=0):
         os.fsync(file)
     finally:
         os.close(file)
+
+
+def unmount_by_hand(*paths):
+    """The driver's looks and trims keep a mount busy for a moment."""
+    for path in paths:
+        run = partial(subprocess.run, ["umount", path], capture_output=True, check=False)
+        eventually(run, f"{path} is unmounted", holds=lambda done: done.returncode == 0)
 
 
 def remove(node, *volume_ids):

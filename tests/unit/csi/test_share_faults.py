@@ -39,7 +39,10 @@ class SilentDeviceHelper(Helper):
 @pytest.fixture
 def parts():
     metrics = ServerMetrics(CollectorRegistry())
-    return SimpleNamespace(node_id="n1", helper=SilentDeviceHelper(), metrics=metrics)
+    staging = SimpleNamespace(repairs=SimpleNamespace(running=set()))
+    return SimpleNamespace(
+        node_id="n1", helper=SilentDeviceHelper(), metrics=metrics, staging=staging
+    )
 
 
 @pytest.fixture
