@@ -109,7 +109,7 @@ class Keeper:
     def _with_leader(self, seen: Snapshot) -> Snapshot:
         found = self.metaservers.look()
         seen = replace(seen, leader=found, replica_counts=found.replica_counts)
-        leaving = {p.node for p in seen.places if seen.fate_of(p, True) is Fate.LEAVES}
+        leaving = {p.node for p in seen.places if p.heir_of or seen.fate_of(p, True) is Fate.LEAVES}
         only_copies = {node for node in leaving if self.metaservers.has_only_copy(found, node)}
         copysets: dict[str, set[int]] = {}
         behind: set[str] = set()

@@ -83,7 +83,7 @@ def _is_pinned_in_vain(seen: Snapshot, place: Place) -> bool:
 
 def _guard(seen: Snapshot, plan: Plan) -> None:
     """A guard leaves with its node's servers. A rollout waits for one that is starting."""
-    kept = plan.held | {place.node for place in seen.places if place.heir_of}
+    kept = plan.held | {p.node for p in seen.places if p.heir_of and not p.is_leaving}
     released = seen.evicting - kept - (seen.guarded if plan.moving else set())
     at_stake = (p for p in seen.at_stake if p.node not in released and p.set_name in seen.sets)
     plan.guards = {place.node: place for place in at_stake}
@@ -147,9 +147,11 @@ def _offer_nodes(seen: Snapshot, plan: Plan) -> None:
         seen.evicting - plan.held, key=lambda n: (n not in begun, n not in exempt, n)
     ):
         own = [place for place in seen.places if place.node == node]
+        has_majority = 2 * sum(place.is_metaserver for place in own) >= seen.metaserver_count
+        are_others_ready = all(p.is_ready for p in seen.places if p.pod and p not in own)
         if seen.leader:
             plan.offers += [Offer(node, own)] if any(place.has_started for place in own) else []
-        elif node in begun and all(p.is_ready for p in seen.places if p.pod and p not in own):
+        elif node in begun and has_majority and are_others_ready:
             # This drain has taken the metaservers' majority, so no leader can grant a turn.
             plan.evictable |= {place.name for place in own}
 

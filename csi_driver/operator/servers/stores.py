@@ -9,7 +9,7 @@ Pure, any thread.
 from __future__ import annotations
 
 from csi_driver.operator.node_life import MANAGED_LABEL
-from csi_driver.operator.objects import has_ended
+from csi_driver.operator.objects import has_ended, node_of
 from csi_driver.operator.places import HANDS_OVER, LEAVING, OFFERED_NODES, STORE, Phase, Place
 from csi_driver.operator.servers.plan import Do, Plan, Step, Stop
 from csi_driver.operator.servers.snapshot import Fate, Snapshot
@@ -42,8 +42,8 @@ class Stores:
             return Fate.IS_LOST  # also if its node has returned since
         if place.heir_of and seen.fate_of(place) is Fate.STAYS:
             owners = (each for each in seen.places if each.uid == place.heir_of)
-            if all(self.fate_of(each) is Fate.STAYS for each in owners):
-                return Fate.LEAVES
+            if place.node in seen.evicting or all(self.fate_of(e) is Fate.STAYS for e in owners):
+                return Fate.LEAVES  # it could not restart there, or it is not needed
         return seen.fate_of(place, 1 in seen.replica_counts and place.node in seen.only_copies)
 
     def keep(self, place: Place) -> None:
@@ -109,7 +109,8 @@ class Stores:
     def _dissolve(self, place: Place, fate: Fate) -> str:
         """For a chunkserver that needs no heir. A new node gets its automatic stores anyway."""
         seen = self._seen
-        if fate is Fate.LEAVES and place.node and not (seen.stores_of(place) or place.has_crashed):
+        is_starting = node_of(place.pod) and not (seen.stores_of(place) or place.has_crashed)
+        if fate is Fate.LEAVES and is_starting:
             return "It is still starting."  # its store could register after the claim is gone
         try:
             # A wiped node must let its automatic store go before it can get a new one.

@@ -24,15 +24,19 @@ from csi_driver.operator.servers.snapshot import Leader
         ("", "ab", "b", "b1 b2"),
         ("a2", "a", None, "a1 a2"),  # it had the only metaserver
         ("a2 b2", "a", None, "a2"),
+        ("b2", "b", None, "b2"),  # the leader was lost for another reason
     ],
 )
 def test_a_drain_stops_one_node_that_can_be_spared(stopped, cordoned, spare, exempt):
     """Each node a, b and c has the servers 1 and 2. The leader can do without those in `spare`."""
     names = [node + number for node in "abc" for number in "12"]
     places = [place(name[0], name, runs=name not in stopped) for name in names]
+    places[1].is_metaserver = spare is None
     seen = scene(places, **{node: NodeState(is_cordoned=node in cordoned) for node in "abc"})
     leader = None if spare is None else Leader([], [], [], [3])
-    plan = make_plan(replace(seen, leader=leader), {}, NOW)
+    plan = make_plan(
+        replace(seen, leader=leader, metaserver_count=1, replace_after_seconds=None), {}, NOW
+    )
     granted = next((each.places for each in plan.offers if each.subject in spare), ())
     assert plan.evictable | {each.name for each in granted} == set(exempt.split())
 

@@ -18,7 +18,12 @@ from csi_driver.operator.servers.snapshot import Snapshot
 from csi_driver.operator.servers.stores import Stores
 from curve_py import clock
 
-SEEDS = [int(each) for each in os.environ.get("OPERATOR_SEEDS", "").split()] or range(20)
+SEEDS = [int(each) for each in os.environ.get("OPERATOR_SEEDS", "").split()] or [
+    *range(20),
+    131,
+    674,
+    873,
+]
 # Races that few random sequences reach.
 RACES = {
     events.drain_during_a_turn: Setting(network=True),

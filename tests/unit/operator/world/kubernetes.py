@@ -6,7 +6,7 @@ from lightkube.resources.core_v1 import Node
 from unit.operator.world.api import COMPONENT, Objects, labels_of, merged
 
 from csi_driver.operator.node_life import HOSTNAME_LABEL, state_of
-from csi_driver.operator.places import MAY_STOP
+from csi_driver.operator.places import MAY_STOP, SELECTED_NODE
 from csi_driver.operator.release import INSTANCE_LABEL
 
 CLAIM, VOLUME = "PersistentVolumeClaim", "PersistentVolume"
@@ -187,6 +187,8 @@ class Kubernetes:
             spec = {"nodeAffinity": affinity} if self._has_local_disks else {}
             self.objects.add(VOLUME, {"metadata": {"name": name}, "spec": spec})
             self._bind(_claim_of(pod), name)
+            chosen = {"metadata": {"annotations": {SELECTED_NODE: node}}}
+            self.objects.change(CLAIM, _claim_of(pod), chosen)
         self.objects.change("Pod", pod["metadata"]["name"], {"spec": {"nodeName": node}})
 
     def _run(self, pod):
