@@ -62,6 +62,7 @@ def test_three_zones_are_upgraded_one_at_a_time_under_verified_io(empty_bed, tmp
     workload = Workload(bed, "writer")
     workload.start(bed.nodes[1])
     before = uids(pods_of(bed, EVERYTHING))
+    record = bed.get("configmap", "curve-founding", "-n", NAMESPACE)["data"]
 
     bed.helm("upgrade", RELEASE, bed.chart, "-n", NAMESPACE, "-f", values_file, *bed.needed_values)
     wait_until_replaced(bed, EVERYTHING, before)
@@ -77,7 +78,7 @@ def test_three_zones_are_upgraded_one_at_a_time_under_verified_io(empty_bed, tmp
         assert container["restartCount"] == 0
         times += [each["metadata"]["creationTimestamp"], container["state"]["running"]["startedAt"]]
     assert times == sorted(times)
-    assert bed.get("configmap", "curve-founding", "-n", NAMESPACE)["data"] == {"founders": ""}
+    assert bed.get("configmap", "curve-founding", "-n", NAMESPACE)["data"] == record
 
     bed.wait_for_chart()
     assert sorted(each["spec"]["nodeName"] for each in pods_of(bed, "share-server")) == bed.nodes
