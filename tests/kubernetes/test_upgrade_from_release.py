@@ -63,6 +63,7 @@ def test_three_zones_are_upgraded_one_at_a_time_under_verified_io(empty_bed, tmp
     workload.start(bed.nodes[1])
     before = uids(pods_of(bed, EVERYTHING))
     record = bed.get("configmap", "curve-founding", "-n", NAMESPACE)["data"]
+    generation = keyring(bed)["generation"]
 
     bed.helm("upgrade", RELEASE, bed.chart, "-n", NAMESPACE, "-f", values_file, *bed.needed_values)
     wait_until_replaced(bed, EVERYTHING, before)
@@ -88,7 +89,7 @@ def test_three_zones_are_upgraded_one_at_a_time_under_verified_io(empty_bed, tmp
     )
 
     opened = keyring(bed)
-    assert (opened["generation"], is_strict(bed)) == (0, False)
+    assert (opened["generation"], is_strict(bed)) == (generation, False)
     before = uids(pods_of(bed, f"{EVERYTHING},{CLIENTS}"))
     bed.upgrade_chart("--set=security.strict=true")
     assert is_strict(bed)
