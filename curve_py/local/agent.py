@@ -27,7 +27,7 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
-from curve_py.local.processes import AGENT, AGENT_SECONDS, Processes, console_script
+from curve_py.local.processes import AGENT, AGENT_SECONDS, STOP_SECONDS, Processes, console_script
 from curve_py.local.relocation import check_service_config
 from curve_py.local.siblings import find_siblings, record_cluster_id
 from curve_py.service import memory
@@ -62,9 +62,7 @@ class LocalAgent:
         """Of the holder, or of a worker that has lost it; None: unknown, or none runs."""
         if self._foreign:
             return None
-        if (pid := self._processes.pid(AGENT)) is None and (pid := self._worker_pid()) is not None:
-            self._processes.record(AGENT, pid)
-        return pid
+        return self._processes.pid(AGENT) or self._worker_pid()
 
     @property
     def state(self) -> str:
@@ -148,7 +146,14 @@ class LocalAgent:
             for device in agent.list().devices:
                 with unanswered:
                     agent.detach(volume_id=device.volume_id, stays_persistent=True)
-        return self._processes.stop([AGENT], AGENT_SECONDS)
+        with self._alone():
+            return self._end(AGENT_SECONDS)
+
+    def _end(self, seconds: float = STOP_SECONDS) -> list[str]:
+        """The caller is alone: otherwise a missing record may be of a holder that just starts."""
+        if self._processes.pid(AGENT) is None and (worker := self._worker_pid()) is not None:
+            self._processes.record(AGENT, worker)
+        return self._processes.stop([AGENT], seconds)
 
     def _worker_pid(self) -> int | None:
         """Of the worker, which writes it into the file that it locks."""
@@ -205,7 +210,7 @@ class LocalAgent:
             return
         with self.client() as agent:
             if not agent.list().devices:
-                self._processes.stop([AGENT])
+                self._end()
 
     @property
     def _is_too_deep(self) -> bool:

@@ -32,6 +32,7 @@ from curve_py.errors import (
     UnsupportedError,
 )
 from curve_py.linux import kernel_nbd
+from curve_py.local.processes import has_ended
 from curve_py.proto import agent_pb2 as pb
 from curve_py.types import volume_uuid
 
@@ -733,7 +734,8 @@ def test_an_agent_without_its_holder_is_seen_and_used_and_replaced_when_it_has_n
     holder = cluster.pids()["agent"]
     os.kill(holder, signal.SIGKILL)
     eventually(lambda: agent()["state"] == "unattended", "it is not seen")
-    assert agent()["pid"] != holder
+    worker = agent()["pid"]
+    assert worker != holder
     shell(f"dd if=/dev/urandom of={device['device']} bs=1M count=1 oflag=direct status=none")
     with AgentClient(cluster.directory / "agent" / "agent.sock") as asked:
         eventually(lambda: not asked.doctor().replaceable, "the agent does not know")
@@ -742,4 +744,20 @@ def test_an_agent_without_its_holder_is_seen_and_used_and_replaced_when_it_has_n
     cluster.curve("volume", "attach", volume)
     assert agent()["state"] == "up"
     cluster.curve("volume", "detach", volume)
-    assert not os.path.exists(f"/proc/{holder}")
+    assert has_ended(holder)
+    assert has_ended(worker)
+
+
+def test_a_command_that_only_looks_does_not_record_an_agent_that_another_one_starts(
+    cluster, volume
+):
+    cluster.curve("volume", "attach", volume)
+    record = cluster.directory / "run" / "agent.pid"
+    of_the_holder = record.read_text()
+    record.unlink()  # On a slow disk, the worker runs before its holder's record is written.
+    try:
+        assert cluster.curve("volume", "attachments")["devices"]
+        assert not record.exists()
+    finally:
+        record.write_text(of_the_holder)
+        cluster.curve("volume", "detach", volume)
