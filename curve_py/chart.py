@@ -39,7 +39,7 @@ def by_place(on_hosts: str, on_kubernetes: str) -> str:
 
 
 def curve_command(words: str) -> str:
-    """As a user types it who has only kubectl, if this process runs in a Pod of the chart."""
+    """The command line for a user. In a Pod of the chart, that user has only kubectl."""
     if chart := chart_of(own_release()):
         return f"kubectl -n {chart.namespace} exec service/{chart.name}-metaserver -- curve {words}"
     return f"curve {words}"

@@ -2,7 +2,7 @@
 
 Owns: the look at all mounted volumes of the node every so often. A volume whose maker has opted in
 (autoGrow...: parameters.py) grows by a step when its file system is fuller than its threshold, up
-to its limit. Who is close to its threshold, or has grown lately, is looked at more often. Every
+to its limit. A volume near its threshold, or one that grew lately, is looked at more often. Every
 writable mount goes to trimming.py. A lost device that nobody will unstage is detached. A growth
 that waits for space is tried again. Invariants: each volume has tasks of its own, so that none
 waits for another's; never beside another call for a volume (in_flight.py): what is busy has its

@@ -1,4 +1,4 @@
-"""Curve's servers as a model: who runs, who has which replica, and who has the turn.
+"""A model of Curve's servers: which of them run, their replicas, and which one has the turn.
 
 The real rule judges each request to stop. The stores move a replica at a time.
 """
