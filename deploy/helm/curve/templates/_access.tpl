@@ -38,8 +38,7 @@ curve.storage/{{ .Release.Namespace }}/{{ include "curve.name" . }}
 {{/* An init container, so that probes and sidecars do not give up on a service that waits for its first key. */}}
 {{- define "curve.firstLogin" -}}
 - name: first-login
-  image: {{ include "curve.image" .root }}
-  imagePullPolicy: {{ .root.Values.image.pullPolicy }}
+  {{- include "curve.ownContainer" .root | nindent 2 }}
   command: [curve-operator, log-in]
   args:
     - --once

@@ -99,10 +99,8 @@ tolerations: [{ operator: Exists }]
 containers:
   {{- range $role := list "servers" "agent" "plugin" }}
   - name: {{ $role }}
-    image: {{ include "curve.image" $ }}
-    imagePullPolicy: {{ $.Values.image.pullPolicy }}
+    {{- include "curve.ownContainer" $ | nindent 4 }}
     command: [curve-operator, check-node, {{ $role }}, --report-file=/dev/termination-log]
-    terminationMessagePolicy: FallbackToLogsOnError
     resources: { requests: { cpu: "0", memory: "0" } }   # A full node must be checked too.
     {{- if eq $role "servers" }}
     securityContext:

@@ -43,8 +43,7 @@ half way through an upgrade. Templates here take a dict with `root` and `compone
 {{- define "curve.ownDirectory" -}}
 initContainers:
   - name: own-directory
-    image: {{ include "curve.image" .root }}
-    imagePullPolicy: {{ .root.Values.image.pullPolicy }}
+    {{- include "curve.ownContainer" .root | nindent 4 }}
     command: [sh, -ec, "chown -R {{ .user }}:7100 /data{{ if .mayFail }} || true{{ else }}; chmod 0700 /data{{ end }}"]
     securityContext:
       runAsNonRoot: false

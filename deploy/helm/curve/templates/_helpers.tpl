@@ -6,6 +6,13 @@
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end -}}
 
+{{/* What all containers of Curve's image share. `kubectl describe pod` then shows why one has failed. */}}
+{{- define "curve.ownContainer" -}}
+image: {{ include "curve.image" . }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+{{- end -}}
+
 {{- define "curve.imagePullSecrets" -}}
 {{- with .Values.imagePullSecrets -}}
 imagePullSecrets:

@@ -127,8 +127,7 @@ spec:
       {{- include "curve.ownDirectory" (dict "root" $ "user" (empty $besideClients | ternary 7100 0) "volume" $filesVolume "mayFail" (not $onHost)) | nindent 6 }}
       containers:
         - name: chunkserver
-          image: {{ include "curve.image" $ }}
-          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          {{- include "curve.ownContainer" $ | nindent 10 }}
           command: ["sh", "/etc/curve/config/chunkserver.sh"]
           env:
             - name: POD_IP

@@ -83,8 +83,7 @@ spec:
         {{- include "curve.firstLogin" (dict "root" $ "ofNode" false) | nindent 8 }}
       containers:
         - name: gateway
-          image: {{ include "curve.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "curve.ownContainer" . | nindent 10 }}
           command:
             - sh
             - -ec

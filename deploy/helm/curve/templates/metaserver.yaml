@@ -97,8 +97,7 @@ spec:
       {{- end }}
       containers:
         - name: metaserver
-          image: {{ include "curve.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "curve.ownContainer" . | nindent 10 }}
           command: ["sh", "/etc/curve/config/metaserver.sh"]
           env:
             - name: POD_NAME

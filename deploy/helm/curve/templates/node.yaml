@@ -46,8 +46,7 @@ spec:
       {{- end }}
       containers:   # I/O may be waiting for this Pod, and `first-login` would delay it.
         - name: agent
-          image: {{ include "curve.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "curve.ownContainer" . | nindent 10 }}
           command:
             - sh
             - -c
@@ -158,8 +157,7 @@ spec:
         {{- include "curve.firstLogin" (dict "root" $ "ofNode" true) | nindent 8 }}
       containers:
         - name: driver
-          image: {{ include "curve.image" $ }}
-          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          {{- include "curve.ownContainer" $ | nindent 10 }}
           command:
             - sh
             - -c
@@ -209,8 +207,7 @@ spec:
             - { name: socket, mountPath: /csi }
         # Holds the descriptors of the agent's devices, so that they outlive the agent's Pod.
         - name: keeper
-          image: {{ include "curve.image" $ }}
-          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          {{- include "curve.ownContainer" $ | nindent 10 }}
           command: [curve-agent, --keep, {{ $.Values.csi.agentDir | quote }}]
           securityContext:
             privileged: true   # SELinux lets no other container connect to the agent's socket

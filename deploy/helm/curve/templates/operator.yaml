@@ -48,8 +48,7 @@ spec:
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       containers:
         - name: operator
-          image: {{ include "curve.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "curve.ownContainer" . | nindent 10 }}
           command: [curve-operator, run]
           args:
             - --namespace={{ .Release.Namespace }}

@@ -38,8 +38,7 @@ spec:
       containers:
         {{- range $number, $pool := $pools }}
         - name: pool{{ if $number }}-{{ $number }}{{ end }}
-          image: {{ include "curve.image" $ }}
-          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          {{- include "curve.ownContainer" $ | nindent 10 }}
           command: [curve-operator, create-pool]
           args:
             - --secret-file=/etc/curve/keyring/keyring

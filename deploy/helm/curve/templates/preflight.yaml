@@ -37,8 +37,7 @@ spec:
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       containers:
         - name: preflight
-          image: {{ include "curve.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "curve.ownContainer" . | nindent 10 }}
           command: [curve-operator, preflight]
           args:
             - --namespace={{ .Release.Namespace }}
@@ -53,7 +52,6 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-          terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

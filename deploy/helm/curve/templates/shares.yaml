@@ -68,8 +68,7 @@ spec:
         {{- include "curve.firstLogin" (dict "root" $ "ofNode" false "asRoot" true) | nindent 8 }}
       containers:
         - name: share-server
-          image: {{ include "curve.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "curve.ownContainer" . | nindent 10 }}
           command:
             - sh
             - -ec

@@ -55,8 +55,7 @@ spec:
         {{- include "curve.firstLogin" (dict "root" $ "ofNode" false) | nindent 8 }}
       containers:
         - name: worker
-          image: {{ include "curve.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "curve.ownContainer" . | nindent 10 }}
           command:
             - sh
             - -ec
