@@ -11,14 +11,13 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness.kubernetes.bed import example_images
 from harness.kubernetes.bed.cluster import NAMESPACE
-from harness.kubernetes.bed.commands import BedError, eventually_on_bed, run
+from harness.kubernetes.bed.commands import BedError, eventually_on_bed
 from harness.kubernetes.example_namespace import Namespace
-from harness.kubernetes.workload import curve_command
+from harness.kubernetes.workload import curve_command, pods_of
 from harness.paths import ROOT
 
 MANAGED = ("label", "nodes", "--all", "--overwrite", "cloud.google.com/gke-nodepool=main")
 DRAIN = ("drain", "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=10m")
-IN_OPERATOR = ("exec", "--stdin", "-n", NAMESPACE, "deploy/curve-operator", "--", "sh", "-ec")
 
 
 class Database(Namespace):
@@ -109,17 +108,15 @@ def test_the_runbook_for_lost_metadata(database):
     bed = database.bed
     page = (ROOT / "docs/guides/kubernetes-recovering.md").read_text()
     section = page.partition("## When all metaservers are lost")[2]
-    *preparation, last = re.findall(r"^ {7}((?:helm|kubectl) .*)", section, re.MULTILINE)
-    save = "mkdir /tmp/b; curve metadata backup --to file:///tmp/b >&2; tar -cC /tmp b | base64"
-    backup = bed.kubectl(*IN_OPERATOR, save)
+    [restore] = re.findall(r"^ {4}kubectl (.*)", section, re.MULTILINE)
     database.commit()
 
     database.kubectl("scale", "statefulset/postgres", "--replicas=0")
-    for command in preparation:
-        run(*bed.command("bash", "-c", command), directory=ROOT)
-    restore = "base64 -d | tar -xC /tmp; curve metadata restore --from file:///tmp/b"
-    eventually_on_bed(lambda: bed.kubectl(*IN_OPERATOR, restore, stdin=backup), "the restore")
-    run(*bed.command("bash", "-c", last), directory=ROOT)
+    database.kubectl("wait", "--for=delete", "pod/postgres-0", "--timeout=5m")
+    for pod in pods_of(bed, "metaserver"):
+        bed.on_node(pod["spec"]["nodeName"], f"rm -r /var/lib/curve/{NAMESPACE}/*metaserver*/*")
+    bed.kubectl("delete", "pods", "-n", NAMESPACE, "-l", "app.kubernetes.io/component=metaserver")
+    eventually_on_bed(lambda: bed.kubectl(*restore.split()), "the restore", pause_seconds=10)
     eventually_on_bed(lambda: not bed.get("volumeattachments")["items"], "the detach")
     database.kubectl("scale", "statefulset/postgres", "--replicas=1")
 
