@@ -53,9 +53,11 @@ def user(curve):
 def test_an_operator_that_does_not_start(curve, user):
     operator = ("-n", NAMESPACE, "deployment/curve-operator")
     nowhere = {"spec": {"template": {"spec": {"nodeSelector": {"no": "node"}}}}}
+    curve.kubectl("scale", *operator, "--replicas=0")
+    eventually_on_bed(lambda: not pods_of(curve, "operator"), "the operator to stop")
     curve.kubectl("patch", *operator, "-p", json.dumps(nowhere))
     try:
-        curve.kubectl("delete", "pod", "-n", NAMESPACE, "-lapp.kubernetes.io/component=operator")
+        curve.kubectl("scale", *operator, "--replicas=1")
         _, commands = user.sees("health_unknown")
         assert "didn't match Pod's node affinity/selector" in "".join(map(user.type, commands))
     finally:
