@@ -42,6 +42,17 @@ class User:
         eventually_on_bed(self.findings, "OK", holds=[].__eq__, seconds=600, pause_seconds=3)
 
 
+@pytest.fixture(scope="module")
+def curve(session_bed):
+    """Three nodes, and room for a fourth."""
+    session_bed.down()
+    session_bed.up(nodes=4)
+    session_bed.delete_node("node4")
+    session_bed.ensure_chart()
+    yield session_bed
+    session_bed.down()
+
+
 @pytest.fixture
 def user(curve):
     made = User(curve)
@@ -115,9 +126,10 @@ def test_a_node_that_is_lost_for_good(curve, user):
     lost = next(each for each in reversed(curve.nodes) if each != operator["spec"]["nodeName"])
     curve.cut_off(lost)
     curve.kubectl("wait", "--for=condition=Ready=Unknown", f"node/{lost}", "--timeout=5m")
-    _, [describe, *_, replace] = user.sees("host_down")
+    remedy, [describe, *_, replace] = user.sees("host_down")
     assert "Kubelet stopped posting node status" in user.type(describe)
-    user.type(replace)
+    assert "add a node" in remedy
+    curve.add_node("node4")
+    eventually_on_bed(lambda: user.type(replace), "the new node to be checked", pause_seconds=5)
     curve.delete_node(lost)
-    curve.add_node(lost)
     wait_until_whole(curve)

@@ -279,7 +279,8 @@ def _host_down(host: str, servers: Sequence[_Server]) -> Draft:
     subjects = [each.subject for each in servers]
     start = step(Action.START, f"the host {host} and its servers")
     node = f"bring the node {host} back (`kubectl describe node {host}` says what it lacks)"
-    removal = placed(run("host remove --lost", host), f"run `$operator replace-node {host}`")
+    replacing = f"add a node unless one is free, and run `$operator replace-node {host}`"
+    removal = placed(run("host remove --lost", host), replacing)
     remedies = after_return(
         servers[0].pod,
         do(*(placed(replace(start, subject=each), node) for each in subjects)),
