@@ -250,7 +250,7 @@ class Bed:
                 lambda name=node.name: self.on_node(name, "ctr version"), "containerd", seconds=120
             )
         self.load(*needed)
-        ready = ["wait", "--for=condition=Ready", *(f"node/{name}" for name in self.nodes)]
+        ready = ["wait", "--for=condition=Ready", *(f"node/{each.name}" for each in machines)]
         eventually_on_bed(lambda: self.kubectl(*ready), "the nodes to be Ready", seconds=300)
 
     def _load(self, node: str, wanted: Sequence[oci.Image]) -> None:
