@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import importlib
 import logging
 import os
 import sys
@@ -180,10 +181,11 @@ async def serve(
         http_address = ""
         if settings.http_listen:
             # Not before: loading it takes longer than everything else, and I/O waits for us.
+            await asyncio.to_thread(importlib.import_module, "curve_py.service.http")
             from curve_py.service.http import Health, HttpPort
 
             http = HttpPort(registry, lambda: Health(True, "serving"))
-            http_address = await http.start(settings.http_listen)
+            http_address = await http.start_when_free(settings.http_listen)
         servicer = AgentServicer(devices, persistence, shares, settings, holder)
         holder.watch(asyncio.get_running_loop(), _say_unattended)
         add_NodeAgentServicer_to_server(servicer, server)

@@ -13,6 +13,7 @@ from curve_py.user_files import expand_home
 ENV_ROOT = "CURVE_ROOT"
 METASERVER_PORTS = {"grpc_listen": 7101, "peer_listen": 7201, "http_listen": 7301}
 SERVICE_PORTS = {
+    "agent": {"http_listen": 7801},
     "gateway": {"nvme_listen": 4420, "http_listen": 7701},
     "share-server": {"http_listen": 7305},
     "worker": {"http_listen": 7306},

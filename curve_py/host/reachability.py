@@ -16,8 +16,9 @@ import socket
 from collections.abc import Collection, Iterable, Sequence
 
 from curve_py.discovery.host_layout import METASERVER_PORTS, SERVICE_PORTS, chunkserver_ports
-from curve_py.errors import UnavailableError
+from curve_py.errors import ConflictError, UnavailableError
 from curve_py.host.host import Host
+from curve_py.host.network import check_ports
 from curve_py.host.record import DiskRecord
 from curve_py.linux.firewall import find_firewall, port_spans
 from curve_py.proto.membership_pb2 import TryConnectionsRequest
@@ -68,6 +69,17 @@ def mtu_suspicion(metaservers: Sequence[str]) -> tuple[str, str] | None:
 def warn_of_firewall(host: Host, ports: Sequence[int]) -> None:
     if suspicion := firewall_suspicion(host.record.address, ports):
         host.note(f"Warning: {' '.join(suspicion)}")
+
+
+def warn_of_taken_metrics_port(host: Host) -> None:
+    """The agent serves its devices without that port, so the host is not refused."""
+    try:
+        check_ports(host.record.address, SERVICE_PORTS["agent"].values())
+    except ConflictError as error:
+        host.note(
+            f"Warning: {error.message} The agent has no metrics until it is free, or until you "
+            f"change http_listen in {host.layout.settings_file('agent')} and restart the agent."
+        )
 
 
 def check_new_servers(host: Host, disks: Sequence[DiskRecord], has_metaserver: bool) -> None:

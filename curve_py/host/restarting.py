@@ -1,9 +1,10 @@
 """Finds the services of this host that run replaced code, and restarts one of them.
 
 A service is *outdated* if it has mapped a program or a library that was replaced since, or another
-installation of Curve than this one. A restart makes that false, so an upgrade keeps no state. The
-caller decides whether the cluster can spare the service. Only this host has the records of its
-vhost-user exports, so it may refuse to restart one. Needs root and systemd. Blocks.
+installation of Curve than this one, or lacks a setting that `curve join` writes today. A restart
+makes that false, so an upgrade keeps no state. The caller decides whether the cluster can spare the
+service. Only this host has the records of its vhost-user exports, so it may refuse to restart one.
+Needs root and systemd. Blocks.
 """
 
 from __future__ import annotations
@@ -13,7 +14,6 @@ import os
 import re
 import subprocess
 import time
-import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -21,16 +21,20 @@ import urllib3
 
 from curve_py import _native, clock
 from curve_py.client.agent import AgentClient
-from curve_py.discovery.host_layout import Layout
+from curve_py.discovery.host_layout import SERVICE_PORTS, Layout
 from curve_py.errors import CurveError, UnavailableError
 from curve_py.export_control.export_unit import export_services, refusal_of, restart_obstacle
 from curve_py.host.doctor import choose
 from curve_py.host.host import locked
+from curve_py.host.network import listen_addresses
+from curve_py.host.record import HostRecord
 from curve_py.host.services import Services, kind_of, unit_name
 from curve_py.linux.programs import run_program
 from curve_py.local.processes import clean_environment, console_script
+from curve_py.local.settings_files import set_key
 from curve_py.proto import agent_pb2
 from curve_py.proto import host_pb2 as pb
+from curve_py.user_files import read_toml
 
 # By then the metaservers have heard of the restart, so the health that they report is current.
 _SETTLE_SECONDS = 10.0
@@ -83,7 +87,7 @@ class HostServices:
             ready = age_seconds >= _SETTLE_SECONDS and self._answers_probe(name)
             return pb.HostService(name=name, outdated=outdated, ready=ready)
         devices = self._devices()
-        outdated |= not _uses_systemd_store(unit["MainPID"])
+        outdated |= not _uses_systemd_store(unit["MainPID"]) or bool(self._agent_lacks())
         is_starting = any(each.state == agent_pb2.DEVICE_STATE_STARTING for each in devices or ())
         return pb.HostService(
             name=name,
@@ -92,8 +96,18 @@ class HostServices:
             obstacle=self._obstacle(devices) if outdated else "",
         )
 
+    def _agent_lacks(self) -> dict[str, str]:
+        """The operator's values stay, also an empty one, and so does a host set up by files."""
+        try:
+            record = HostRecord.load(self._layout.record_file)
+            present = read_toml(self._layout.settings_file("agent"))
+        except CurveError:  # a running agent needs neither file
+            return {}
+        wanted = listen_addresses(record.address, SERVICE_PORTS["agent"]) if record else {}
+        return {key: value for key, value in wanted.items() if key not in present}
+
     def _answers_probe(self, name: str) -> bool:
-        settings = tomllib.loads(self._layout.settings_file(name).read_text())
+        settings = read_toml(self._layout.settings_file(name))
         address, path = settings.get("http_listen"), _PROBES.get(kind_of(name))
         if not (address and path):
             return True
@@ -126,6 +140,9 @@ class HostServices:
         run_program("systemctl", "daemon-reload")
 
     def _restart(self, name: str) -> None:
+        if name == "agent":
+            for key, value in self._agent_lacks().items():
+                set_key(self._layout.settings_file(name), key, value)
         holder = _properties(name)["MainPID"]
         if name != "agent" or _uses_systemd_store(holder) or not self._devices():
             run_program("systemctl", "restart", "--no-block", unit_name(name))

@@ -25,7 +25,12 @@ from curve_py.client.access.keys import own_key, public_half
 from curve_py.client.agent import AgentClient
 from curve_py.client.core import calls
 from curve_py.discovery.client_settings import read_client_settings
-from curve_py.discovery.host_layout import METASERVER_PORTS, Layout, chunkserver_ports
+from curve_py.discovery.host_layout import (
+    METASERVER_PORTS,
+    SERVICE_PORTS,
+    Layout,
+    chunkserver_ports,
+)
 from curve_py.errors import ConflictError, ExistsError, InvalidError, UnsupportedError
 from curve_py.host import doctor, metaserver_step, moving, network, reachability, restoring
 from curve_py.host.chunkserver_step import set_up_chunkserver
@@ -405,7 +410,12 @@ class Setup:
 
         for disk in disks:
             set_up_chunkserver(host, disk, self._disk_class or self._classes.get(disk.number, ""))
-        self._write_once(host, "agent", directory=self._layout.agent_dir, node_id=host.record.name)
+        listen = network.listen_addresses(host.record.address, SERVICE_PORTS["agent"])
+        if not self._layout.settings_file("agent").exists():
+            reachability.warn_of_taken_metrics_port(host)
+        self._write_once(
+            host, "agent", directory=self._layout.agent_dir, node_id=host.record.name, **listen
+        )
         host.start("agent", agent_answers)
 
     def _commands(self, record: HostRecord) -> dict[str, list[str]]:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import socket
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -31,12 +32,14 @@ from curve_py.service.acceptor import Acceptor, OwnCertificates, bound_socket
 from curve_py.volume_map import split_address
 
 _GRACE_SECONDS = 2  # for answers under way when it ends
+_RETRY_SECONDS = 2
 _PLAIN_PATHS = ("/metrics", "/healthz", "/readyz", "/join")  # joining has its own encryption
 _NEEDS_TLS = {
     "kind": "not_found",
     "message": "This cluster is strict, and serves the API and the dashboard only over TLS.",
     "remedy": "Use https:// with the same port.",
 }
+_log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +95,7 @@ class HttpPort:
         self._credential: Credential | None = None
         self._acceptor: Acceptor | None = None
         self._task: asyncio.Task[None] | None = None
+        self._retrying: asyncio.Task[None] | None = None
         self.app.add_route("/metrics", self._metrics)
         self.app.add_route("/healthz", self._healthz)
         self.app.add_route("/readyz", self._readyz)
@@ -136,7 +140,27 @@ class HttpPort:
         shown = f"[{host}]" if family == socket.AF_INET6 else host
         return f"{shown}:{listener.getsockname()[1]}"
 
+    async def start_when_free(self, address: str) -> str:
+        """Like `start`, for a service whose I/O must not depend on its metrics.
+
+        If the address cannot be used now, returns "" and keeps trying until `close`.
+        """
+        try:
+            return await self.start(address)
+        except ConfigError as error:
+            _log.warning("no metrics until the HTTP port can be used", extra={"error": str(error)})
+        self._retrying = supervisor.start(self._retry(address))
+        return ""
+
+    async def _retry(self, address: str) -> None:
+        while self._server is None:
+            await asyncio.sleep(_RETRY_SECONDS)
+            with contextlib.suppress(ConfigError):
+                _log.info("the HTTP port is open", extra={"http": await self.start(address)})
+
     async def close(self) -> None:
+        if self._retrying:
+            await supervisor.cancel([self._retrying])
         if self._server and self._task and self._acceptor:
             await self._acceptor.close()
             self._server.end()

@@ -19,6 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import urllib3
 from harness.cluster import RunningCluster
 from harness.nodes.agent import fails, shell
 from harness.nodes.pod import Pod, PodNode, VerifiedIo, child_of
@@ -161,12 +162,26 @@ def test_a_new_version_that_cannot_serve_gives_the_devices_back(
 ) -> None:
     old = node.agent("old").wait_ready()
     workload.start()
-    with socket.create_server(("127.0.0.1", 0)) as taken:
-        new = node.agent("new", "--http-listen", f"127.0.0.1:{taken.getsockname()[1]}")
-        assert new.exit_code() == 1
-    assert "The HTTP port" in new.said()
+    new = node.agent("new", "--socket", "/dev/null/agent.sock")
+    assert new.exit_code() == 1
+    assert "/dev/null/agent.sock" in new.said()
     assert not new.ready_file.exists()
     old.until_said(SERVES, times=2)
+    workload.check_all()
+
+
+def test_a_successor_serves_the_devices_while_its_metrics_port_is_taken(
+    node: PodNode, workload: Workload
+) -> None:
+    node.agent("old").wait_ready()
+    workload.start()
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        address = f"127.0.0.1:{taken.getsockname()[1]}"
+        new = node.agent("new", "--http-listen", address).wait_ready()
+        workload.goes_on()
+        assert "no metrics until" in new.said()
+    new.until_said("the HTTP port is open")
+    assert b"curve_client_writes_total{" in urllib3.request("GET", f"http://{address}/metrics").data
     workload.check_all()
 
 

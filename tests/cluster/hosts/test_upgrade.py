@@ -82,3 +82,16 @@ def test_exports_restart_one_at_a_time_and_only_if_their_guests_keep_their_disks
     host.run("curve volume unexport moving --address /run/target.sock")
     host.run("curve volume unexport lost")
     assert host.curve("upgrade") == {"restarted": [f"{moving} on host1"], "left": []}
+
+
+def test_an_agent_without_a_metrics_port_gets_one_unless_the_operator_has_opted_out(host):
+    host.run("mkdir /var/lib/disk && curve init --disk /var/lib/disk --size 256MiB")
+    settings, metrics = "/etc/curve/agent.toml", "curl -sSf 10.0.0.1:7801/metrics"
+    host.run(f"""sed -i 's/^http_listen.*/http_listen = ""/' {settings}""")
+    assert host.curve("upgrade") == {"restarted": [], "left": []}
+
+    # This is the file of 0.5.0, on a host that has rebooted since it got the new package.
+    host.run(f"sed -i /^http_listen/d {settings} && systemctl restart curve-agent")
+    host.run(metrics, code=7)
+    assert host.curve("upgrade") == {"restarted": ["agent on host1"], "left": []}
+    assert "curve_agent_devices{" in host.run(metrics)
