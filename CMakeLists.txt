@@ -58,6 +58,8 @@ if(DEFINED SKBUILD)
   include(curve_cython)
   add_subdirectory(curve_py/_native)
   install(DIRECTORY tools/bench/suites DESTINATION curve_py/bench)
+  install(FILES deploy/helm/curve/files/alerts.yaml deploy/helm/curve/files/grafana-dashboard.json
+          DESTINATION "${SKBUILD_DATA_DIR}/share/curve")
   if(CURVE_BUNDLED_LICENSES) # tools/packaging/wheel.sh
     install(DIRECTORY "${CURVE_BUNDLED_LICENSES}/" DESTINATION "${SKBUILD_METADATA_DIR}/licenses")
   endif()

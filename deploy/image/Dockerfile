@@ -25,6 +25,7 @@ COPY cmake cmake
 COPY native native
 COPY tools/constraints.txt tools/cross.sh tools/
 COPY tools/bench/suites tools/bench/suites
+COPY deploy/helm/curve/files deploy/helm/curve/files
 COPY curve_py curve_py
 COPY metaserver metaserver
 COPY chunkserver chunkserver

@@ -125,6 +125,12 @@ def installed(module_directory):
             os.kill(pid, signal.SIGKILL)
 
 
+@pytest.mark.parametrize("name", ["alerts.yaml", "grafana-dashboard.json"])
+def test_it_has_the_monitoring_files_of_the_chart(installed, name):
+    in_chart = (ROOT / "deploy/helm/curve/files" / name).read_text()
+    assert (installed.home / "venv/share/curve" / name).read_text() == in_chart
+
+
 def test_a_volume_is_written_and_read(installed):
     installed.run("curve", "volume", "create", "v", "1GiB")
     assert installed.run("python", "-c", USE_A_VOLUME).stdout == "wheel\n"

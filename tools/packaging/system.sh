@@ -36,7 +36,9 @@ stage_programs() {
   "$CURVE_VENV/bin/python" -m pip --python "$package/bin/python" install --quiet \
     --disable-pip-version-check --constraint tools/constraints.txt --only-binary :all: "${platforms[@]}" \
     --no-compile --root-user-action=ignore --target "$site" "$1"
-  mkdir -p "$root/usr/bin"
+  mkdir -p "$root"/usr/{bin,share}
+  mv "$site/share/curve" "$root/usr/share/"
+  rmdir --ignore-fail-on-non-empty "$site/share"
   for script in "$site"/bin/curve*; do
     { echo "#!$home/bin/python" && sed -n '/^\(import\|from\) /,$p' "$script"; } |
       install /dev/stdin "$package/bin/${script##*/}"

@@ -116,6 +116,9 @@ def test_a_mounted_volume_outlasts_restarts_an_upgrade_and_the_removal(three, de
         install(host, debs[0])
     assert "complete -o" in one.run("cat /usr/share/bash-completion/completions/curve")
     assert "/usr/share/man/man1/curve-volume-create.1.gz" in one.run("dpkg -L curve")
+    for name in ("alerts.yaml", "grafana-dashboard.json"):
+        in_chart = (ROOT / "deploy/helm/curve/files" / name).read_text()
+        assert one.run(f"cat /usr/share/curve/{name}") == in_chart
     writer = form_cluster(three, CURVE)
     for order in ("restart", "kill --kill-who=main --signal=KILL", "try-restart"):
         before = one.run("systemctl show -p MainPID curve-agent")
@@ -163,6 +166,7 @@ def test_hosts_of_the_previous_release_move_to_the_package(three, debs):
     check_took_turns(three, before)
     stores = json.loads(three[1].run(f"{CURVE} chunkserver list --json"))["chunkservers"]
     assert [each["version"] for each in stores] == [VERSION] * 3
+    assert "curve_client_writes_total{" in three[0].run("curl -sSf 10.0.0.1:7801/metrics")
     three[0].run("systemctl restart curve-agent")
     agent_is_back(three[0])
     finish(writer)
