@@ -81,6 +81,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
                 "formatted",
                 extra={"store": uuid_text(store_id), "path": str(settings.store_path)},
             )
+        if not settings.serve:
+            return 0
         for sentence in memory.prepare():  # before the store has threads
             _log.info("short of memory it may wait for its own clients", extra={"why": sentence})
         try:

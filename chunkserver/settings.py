@@ -148,6 +148,8 @@ class ChunkserverSettings(StoreServerSettings):
     def _check(self) -> ChunkserverSettings:
         if (self.format or self.format_once) and not self.cluster_id:
             raise ValueError("Formatting needs the cluster_id that the store will belong to.")
+        if not (self.serve or self.format or self.format_once):
+            raise ValueError("--no-serve is for a first start; give --format or --format-once too.")
         if self.force and not self.format:
             raise ValueError("force is for formatting; give format too, or leave it away.")
         if self.wal_device is not None and self.wal_device == self.data_device:

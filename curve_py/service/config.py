@@ -159,6 +159,10 @@ class ServiceSettings(BaseSettings):
 class StoreServerSettings(ServiceSettings):
     """What chunkservers and metaservers have, because each keeps a store on a disk."""
 
+    serve: bool = Field(
+        True,
+        description="With --no-serve, a first start exits once it has created the store.",
+    )
     disk_timeout_seconds: int = Field(
         15,
         ge=2,

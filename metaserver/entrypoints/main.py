@@ -13,11 +13,11 @@ from functools import partial
 
 import grpc
 
-from curve_py import supervisor
+from curve_py import clock, supervisor
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Keyring
 from curve_py.access.protection import check_protection, record_protection
-from curve_py.errors import ConfigError, CurveError, InternalError
+from curve_py.errors import ConfigError, CurveError, InternalError, UnavailableError
 from curve_py.files import make_private, write_durably
 from curve_py.proto.access_pb2_grpc import (
     add_AccessServiceServicer_to_server,
@@ -61,6 +61,7 @@ from metaserver.features.members.member_list import MemberList
 from metaserver.features.members.records import Member
 
 PROGRAM = "curve-metaserver"
+_FIRST_START_SECONDS = 120
 _SERVICES: tuple[Callable[[Servicer, Server], None], ...] = (
     add_MetaServiceServicer_to_server,
     add_AccessServiceServicer_to_server,
@@ -86,9 +87,34 @@ def main(arguments: Sequence[str] | None = None) -> int:
     set_up_logging("metaserver", settings.log_level)
     return run_service(
         PROGRAM,
-        lambda stop: _serve_unless_copy(settings, credential, stop),
+        partial(_serve_unless_copy if settings.serve else _create_log, settings, credential),
         record_of(PROGRAM, settings.node_id, str(settings.data_dir)),
     )
+
+
+async def _create_log(
+    settings: MetaserverSettings, credential: Credential, stop: asyncio.Event
+) -> None:
+    """The log gets its name only in a running node, which first asks the other metaservers."""
+    has_log = (settings.data_dir / "wal").exists
+
+    async def stop_at_log() -> None:
+        deadline = clock.monotonic() + _FIRST_START_SECONDS
+        while not has_log() and clock.monotonic() < deadline:  # noqa: ASYNC110
+            await asyncio.sleep(0.05)
+        stop.set()
+
+    watching = supervisor.start(stop_at_log())
+    try:
+        await _serve_unless_copy(settings, credential, stop)
+    finally:
+        await supervisor.cancel([watching])
+    if not has_log():
+        raise UnavailableError(
+            "This metaserver has not become a member of the cluster.",
+            "Check that the other metaservers list it and reach its peer port, and repeat the "
+            "command.",
+        )
 
 
 async def _serve_unless_copy(

@@ -211,6 +211,8 @@ class MetaserverSettings(StoreServerSettings):
             raise ValueError("A cluster is either formed (bootstrap), joined or rescued.")
         if self.restore and (self.bootstrap or self.join or self.rescue):
             raise ValueError("A cluster that is restored is not formed, joined or rescued.")
+        if not (self.serve or self.beginning):
+            raise ValueError("--no-serve is for a first start; give --bootstrap or --join too.")
         return self
 
     @property

@@ -6,7 +6,7 @@ import socket
 from collections.abc import Container, Iterator
 from typing import Any, Literal, get_args, get_origin, get_type_hints
 
-from pydantic import AwareDatetime, BaseModel
+from pydantic import AwareDatetime, BaseModel, IPvAnyAddress
 from pydantic.fields import FieldInfo
 
 from chunkserver.settings import ChunkserverSettings
@@ -39,6 +39,7 @@ _TYPE_NAMES: tuple[tuple[object, str], ...] = (
     (NumericAddress, "address"),
     (Addresses, "list of addresses"),
     (list[MemberSettings], "list of tables"),
+    (list[str], "list of texts"),
     (SizeBytes, "size"),
     (ReadAhead | None, "size"),
     (SectorBytes, "size"),
@@ -47,6 +48,7 @@ _TYPE_NAMES: tuple[tuple[object, str], ...] = (
     (UserPath, "path"),
     (UserPath | None, "path"),
     (AwareDatetime | None, "time with its zone"),
+    (IPvAnyAddress | None, "IP address"),
     (bool, "boolean"),
     (int, "integer"),
     (Count, "integer"),
@@ -101,7 +103,8 @@ def _type(hint: Any, field: FieldInfo) -> str:
         return codes(get_args(hint))
     if get_origin(field.annotation) is dict:
         return "table"
-    name = next((name for known, name in _TYPE_NAMES if known == hint), code(hint))
+    found = next((name for known, name in _TYPE_NAMES if known == hint), None)
+    name = described(found, f"The type {hint}", "Add it to tools/doctools/tables/settings.py.")
     bounds = [
         words.format(getattr(constraint, attribute))
         for attribute, words in _BOUNDS.items()
