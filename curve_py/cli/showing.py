@@ -17,8 +17,11 @@ _UNITS: tuple[tuple[str, str, Callable[[int], str]], ...] = (
     ("_at_ms", "", time_text),
     ("_until_ms", " until", time_text),
     ("_bytes", "", format_size),
+    ("_percent", "", "{} %".format),
     ("_seconds", " time", format_duration),
 )
+# Settings in which 0 is what the options call `none`.
+_NONE_AT_ZERO = ("quota_bytes", "overcommit_percent", "trash_seconds")
 
 
 def show_record(output: Output, field: str, record: Mapping[str, Any]) -> None:
@@ -40,7 +43,8 @@ def named(noun: str, name: str, records: Iterable[Mapping[str, Any]]) -> Mapping
 def _row(name: str, value: Any) -> tuple[str, str]:
     for suffix, word, text_of in _UNITS:
         if name.endswith(suffix):
-            return name.removesuffix(suffix).replace("_", " ") + word, text_of(value)
+            text = "none" if value == 0 and name in _NONE_AT_ZERO else text_of(value)
+            return name.removesuffix(suffix).replace("_", " ") + word, text
     return name.replace("_", " "), _text(value)
 
 

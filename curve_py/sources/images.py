@@ -21,7 +21,6 @@ from urllib.parse import unquote
 from curve_py.backup.patience import Patience
 from curve_py.errors import InvalidError
 from curve_py.proto import transfer_pb2 as pb
-from curve_py.sizes import format_size
 from curve_py.sources import http, sector_size, staging
 from curve_py.sources.compression import decompressed
 from curve_py.sources.file import FileSource, open_file
@@ -186,7 +185,7 @@ def _describe(found: _Found, open_plain: Callable[[], Source], name: str, given:
         if disk.size_bytes > VOLUME_BYTES_MAX:
             raise InvalidError(
                 f"The disk in {name} is larger than a volume can be.",
-                f"Name an image of at most {format_size(VOLUME_BYTES_MAX)}.",
+                f"Name an image of at most {VOLUME_BYTES_MAX} bytes.",
             )
         if isinstance(disk, QemuSource):
             disk.check_tail()

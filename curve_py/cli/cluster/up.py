@@ -158,7 +158,7 @@ def _few_replicas(count: int) -> str:
     replicas = "1 replica" if count == 1 else f"{count} replicas"
     return (
         f"Everything in the pool `default` has {replicas}, also when chunkservers are added later. "
-        f"For {REPLICAS}, add some, then make another pool: curve pool create safe"
+        f"For {REPLICAS}, add some, and then run: curve pool update default --replicas {REPLICAS}"
     )
 
 

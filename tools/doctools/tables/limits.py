@@ -61,8 +61,10 @@ def _advised_copysets() -> str:
 
 def _volumes() -> Rows:
     block, chunk = format_size(types.BLOCK_BYTES), format_size(types.CHUNK_BYTES)
+    rounded = 1 << types.VOLUME_BYTES_MAX.bit_length()
+    largest = f"{format_size(rounded)} less {format_size(rounded - types.VOLUME_BYTES_MAX)}"
     return (
-        ("Size of a volume", f"at most {format_size(types.VOLUME_BYTES_MAX)}; it can only grow"),
+        ("Size of a volume", f"at most {largest}; it can only grow"),
         ("Sector (checksum unit; a volume's size is a multiple)", format_size(types.SECTOR_BYTES)),
         ("Block (allocation and discard unit)", block),
         ("Chunk", chunk),
