@@ -41,15 +41,24 @@ class ErrorKind(StrEnum):
 FAULTS = (ErrorKind.INTERNAL, ErrorKind.IO, ErrorKind.CORRUPT, ErrorKind.CLOSED)
 
 
+TEXT_CHARACTERS_MAX = 10_000
+
+
+def _abridged(text: str) -> str:
+    """Cuts the middle out, where a text quotes over-long input."""
+    half = TEXT_CHARACTERS_MAX // 2 - 2
+    return text if len(text) <= TEXT_CHARACTERS_MAX else f"{text[:half]}...{text[-half:]}"
+
+
 class CurveError(Exception):
     """What failed, in one sentence, and what to do about it."""
 
     kind: ErrorKind = ErrorKind.INTERNAL
 
     def __init__(self, message: str, remedy: str = "", *, kind: ErrorKind | None = None) -> None:
-        super().__init__(message)
-        self.message = message
-        self.remedy = remedy
+        self.message = _abridged(message)
+        self.remedy = _abridged(remedy)
+        super().__init__(self.message)
         if kind is not None:
             self.kind = kind
 

@@ -1,11 +1,13 @@
 """Paths as people type them, and text files as their editors save them.
 
-Owns: the meaning of "~", the encodings that are read, and the reading of TOML. May block (disk).
+Owns: the meaning of "~", the encodings that are read, and the reading of TOML and JSON. May block
+(disk).
 """
 
 from __future__ import annotations
 
 import codecs
+import json
 import os
 import re
 import tomllib
@@ -15,6 +17,11 @@ from typing import Any
 from curve_py.errors import ConfigError
 
 TOML_BYTES_MAX = 1 << 20
+DEPTH_MAX = 32  # of arrays and tables. Code that walks or prints a value recurses.
+# tomllib needs quadratic time and memory for the parts of one key.
+_LONG_KEY = re.compile(
+    rf"""(?:\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+){{{DEPTH_MAX}}}"""
+)
 
 
 def expand_home(path: Path | str) -> Path:
@@ -67,7 +74,10 @@ def read_toml(path: Path) -> dict[str, Any]:
     if len(content) > TOML_BYTES_MAX:
         raise ConfigError(f"{path} is larger than 1 MiB.", "Name a configuration file.")
     try:
-        return tomllib.loads(decode_text(content))
+        if _LONG_KEY.search(text := decode_text(content)):
+            raise RecursionError
+        _check_depth(keys := tomllib.loads(text))
+        return keys
     except UnicodeDecodeError as error:
         line = error.object.count(b"\n", 0, error.start) + 1
         raise ConfigError(
@@ -75,10 +85,28 @@ def read_toml(path: Path) -> dict[str, Any]:
         ) from None
     except RecursionError:
         raise ConfigError(
-            f"{path} nests its arrays or tables too deeply.", "Name a configuration file."
+            f"{path} nests its arrays or tables too deeply.", f"Use at most {DEPTH_MAX} levels."
         ) from None
     except ValueError as error:
         raise ConfigError(
             f"{path} is not TOML: {error}.",
             'Write one key per line, with plain spaces and straight quotes: wal_bytes = "1GiB"',
         ) from None
+
+
+def read_json(path: Path) -> Any:
+    """Raises OSError, and ValueError also for content that is nested too deeply."""
+    try:
+        _check_depth(content := json.loads(path.read_bytes()))
+    except RecursionError:
+        raise ValueError(f"it has more than {DEPTH_MAX} levels") from None
+    return content
+
+
+def _check_depth(value: object, levels: int = DEPTH_MAX) -> None:
+    """Raises RecursionError, as the parsers do at a greater depth."""
+    if isinstance(value, dict | list):
+        if not levels:
+            raise RecursionError
+        for each in value.values() if isinstance(value, dict) else value:
+            _check_depth(each, levels - 1)

@@ -13,6 +13,7 @@ from pathlib import Path
 from curve_py.access.keyring import Adoption, Keyring
 from curve_py.errors import ConfigError
 from curve_py.files import write_durably
+from curve_py.user_files import read_json
 
 PROTECTION_FILE = "protection.json"
 _WORDS = {"strict": "strict access", "data_tls": "TLS for data"}
@@ -48,7 +49,7 @@ def _required_by(keyring: Keyring) -> dict[str, bool]:
 
 def _read(path: Path) -> tuple[int, list[str]]:
     try:
-        record = json.loads(path.read_text())
+        record = read_json(path)
         return int(record["generation"]), [name for name in _WORDS if record[name]]
     except (FileNotFoundError, NotADirectoryError):
         return 0, []

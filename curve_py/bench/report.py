@@ -16,6 +16,7 @@ from typing import Any
 from curve_py.bench.suites import BACKFILLED, FLOOR, SIDES, STOLEN, IoPath, Limit
 from curve_py.bench.verdict import VERDICT_COLUMNS, Verdict
 from curve_py.errors import InvalidError, NotFoundError
+from curve_py.user_files import read_json
 
 VERSION = 1
 ERRORS = "errors"  # I/O errors and stale reads: one is too many, in whichever run it was
@@ -162,7 +163,7 @@ def to_json(report: Report) -> str:
 def load(path: Path) -> Report:
     """Raises NotFoundError, InvalidError."""
     try:
-        content = json.loads(path.read_text())
+        content = read_json(path)
         if content["format"] != VERSION:
             raise InvalidError(f"{path} has format {content['format']}; this reads {VERSION}.")
         results = [_result(one) for one in content.pop("results")]

@@ -7,7 +7,6 @@ do the work, and what a store still has to drain.
 from __future__ import annotations
 
 import contextlib
-import json
 import os
 import time
 import urllib.request
@@ -30,6 +29,7 @@ from curve_py.errors import (
     UnsupportedError,
 )
 from curve_py.local.cluster import LocalCluster, service_names
+from curve_py.user_files import read_json
 
 _COMMAND_SECONDS = 300.0
 _DRAIN_SECONDS = 600.0
@@ -144,7 +144,7 @@ class OtherSystem:
 
     def __init__(self, file: Path) -> None:
         try:
-            content: dict[str, Any] = json.loads(file.read_text())
+            content: dict[str, Any] = read_json(file)
             self.name = str(content["name"])
             self._directory = Path(content["directory"])
             self._fio = Path(content["fio"])

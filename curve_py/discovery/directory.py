@@ -16,7 +16,7 @@ from typing import Any
 from curve_py.chart import by_place
 from curve_py.errors import ConfigError, NotFoundError
 from curve_py.files import write_durably
-from curve_py.user_files import expand_home
+from curve_py.user_files import expand_home, read_json
 
 DESCRIPTION_VERSION = 1
 ENV_DIRECTORY = "CURVE_DIR"
@@ -139,7 +139,7 @@ class ClusterDirectory:
     def load(self) -> Description:
         """Raises NotFoundError when there is no cluster, ConfigError when it cannot be read."""
         try:
-            content: dict[str, Any] = json.loads(self.description_file.read_text())
+            content: dict[str, Any] = read_json(self.description_file)
             if content["version"] != DESCRIPTION_VERSION:
                 raise ConfigError(
                     f"{self.description_file} has version {content['version']}; "

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CurveError
-from curve_py.user_files import expand_home, read_toml
+from curve_py.user_files import expand_home, read_json, read_toml
 
 _FLOCK = struct.Struct("hhqqi4x")  # struct flock: type, whence, start, length, pid
 
@@ -60,7 +60,7 @@ def find_origin(directory: ClusterDirectory) -> Origin | None:
     is_same = is_recorded = False
     host = ""
     with contextlib.suppress(OSError, ValueError, KeyError, TypeError):
-        place = json.loads(directory.place_file.read_text())
+        place = read_json(directory.place_file)
         is_same = place["inode"] == directory.path.stat().st_ino
         paths.insert(0, Path(place["path"]))
         is_recorded = True

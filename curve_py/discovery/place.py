@@ -7,7 +7,6 @@ The metaservers look up a zone that the client does not know. Reads one small fi
 from __future__ import annotations
 
 import contextlib
-import json
 import os
 import socket
 from typing import NamedTuple
@@ -15,6 +14,7 @@ from typing import NamedTuple
 from curve_py.discovery.host_layout import Layout
 from curve_py.errors import ConfigError
 from curve_py.types import NODE_CHARACTERS_MAX
+from curve_py.user_files import read_json
 
 ENV_HOST = "CURVE_HOST"
 ENV_ZONE = "CURVE_ZONE"  # also the setting `zone` of a chunkserver and of the CSI driver
@@ -55,7 +55,7 @@ def _variable(name: str) -> str:
 def _joined_place() -> Place:
     """A place affects only speed, so a damaged record of `curve join` must not fail an attach."""
     with contextlib.suppress(OSError, ValueError, KeyError, TypeError):
-        record = json.loads(Layout().record_file.read_bytes())
+        record = read_json(Layout().record_file)
         if all(map(_is_name, place := Place(record["name"], record["zone"]))):
             return place
     return Place()

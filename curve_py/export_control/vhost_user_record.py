@@ -25,6 +25,7 @@ from curve_py.files import write_durably
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS, MetaClient
 from curve_py.types import VHOST_USER_EXPORT_HOLDER
+from curve_py.user_files import read_json
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +93,7 @@ class VhostUserRecord:
     def load(cls, file: Path) -> VhostUserRecord:
         """Raises ConfigError, OSError."""
         try:
-            stored = json.loads(file.read_text())
+            stored = read_json(file)
             return cls(**{each.name: stored[each.name] for each in fields(cls)})
         except (ValueError, KeyError, TypeError) as error:
             raise ConfigError(

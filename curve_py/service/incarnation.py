@@ -11,6 +11,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from curve_py.errors import ConfigError
+from curve_py.user_files import read_json
 
 INCARNATION_FILE = "incarnation.json"
 
@@ -30,7 +31,7 @@ def read_incarnation(secret_file: Path) -> Incarnation:
     """Raises ConfigError or OSError."""
     path = secret_file.with_name(INCARNATION_FILE)
     try:
-        found = Incarnation(**json.loads(path.read_bytes()))
+        found = Incarnation(**read_json(path))
         if all(type(time) is int and 0 <= time < 2**63 for time in asdict(found).values()):
             return found
     except FileNotFoundError:
