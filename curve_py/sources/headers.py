@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from curve_py.errors import CorruptError, InvalidError
-from curve_py.sources.formats import CONVERT, HEAD_BYTES
+from curve_py.sources.formats import CONVERT, FROM_DESCRIPTOR, HEAD_BYTES
 from curve_py.sources.source import Source
 
 # version, backing_file_offset, crypt_method, incompatible_features
@@ -25,6 +25,13 @@ _DESCRIPTOR_BYTES_MAX = 1024**2
 _VHD = struct.Struct(">48xQ4xI")  # the disk's size and type
 _VDI_TYPE = struct.Struct("<76xI")
 _DIFFERENCING = 4  # in both
+# qemu-img follows the parents of none of these. It would even convert a VHD without its parent.
+MERGE_IN_HYPER_V = "Merge the two in Hyper-V with `Convert-VHD IMAGE NEW.vhdx -VHDType Dynamic`"
+_MERGE_IN_VIRTUALBOX = "Merge the two with `VBoxManage clonemedium IMAGE NEW.vdi`"
+_DECRYPT = (
+    "Write its passphrase to the file KEY, without a newline, and run `qemu-img convert -O qcow2 "
+    "--object secret,id=key,file=KEY --image-opts encrypt.key-secret=key,file.filename=IMAGE NEW`."
+)
 
 
 class Ending(Enum):
@@ -61,13 +68,13 @@ def check_header(file: Source, name: str, image_format: str) -> Header:
             footer = file.read(file.size_bytes - HEAD_BYTES, HEAD_BYTES) if is_fixed else head
             disk_bytes, kind = _VHD.unpack_from(footer)
             if kind == _DIFFERENCING:
-                raise _needs(name, "a parent disk")
+                raise _needs(name, "a parent disk", MERGE_IN_HYPER_V)
             if is_fixed and disk_bytes > file.size_bytes - HEAD_BYTES:  # QEMU would add zeros
                 raise truncated_error(name)
             options |= {"driver": "vpc", "force_size_calc": "current_size"}
         case "vdi":
             if _VDI_TYPE.unpack_from(head)[0] == _DIFFERENCING:
-                raise _needs(name, "a parent disk")
+                raise _needs(name, "a parent disk", _MERGE_IN_VIRTUALBOX)
             ending = Ending.BY_FEED
         case "vhdx":
             pass  # QEMU refuses one that has a parent.
@@ -84,7 +91,7 @@ def _check_qcow2(name: str, head: bytes) -> None:
     if backing_offset or features & _DATA_FILE_BIT:
         raise _needs(name, "a backing file" if backing_offset else "an external data file")
     if encryption:
-        raise InvalidError(f"The image {name} is encrypted.", "Decrypt it with `qemu-img convert`.")
+        raise InvalidError(f"The image {name} is encrypted.", _DECRYPT)
     if features & _CORRUPT_BIT:
         raise CorruptError(
             f"The image {name} is marked as corrupt.",
@@ -95,19 +102,21 @@ def _check_qcow2(name: str, head: bytes) -> None:
 def _check_vmdk(file: Source, name: str, head: bytes) -> Ending:
     capacity, first, count, first_grain, compression = _VMDK.unpack_from(head)
     if not (capacity and first and count):  # without a capacity, QEMU follows the descriptor
-        raise _needs(name, "other files")
+        raise _needs(name, "other files", FROM_DESCRIPTOR)
     if 512 * max(first + count, first_grain) > file.size_bytes:
         raise truncated_error(name)
     descriptor = bytes(file.read(512 * first, min(512 * count, _DESCRIPTOR_BYTES_MAX)))
+    if re.search(rb"(?im)^\s*encryption\.", descriptor):
+        raise InvalidError(f"The image {name} is encrypted.", "Decrypt the disk in VMware.")
     if re.search(rb"(?im)^\s*(parentFileNameHint|parentCID\s*=\s*+(?!ffffffff))", descriptor):
         raise _needs(name, "a parent disk")
     if len(re.findall(rb"(?m)^\s*(?:RW|RDONLY|NOACCESS) ", descriptor)) != 1:
-        raise _needs(name, "other files")
+        raise _needs(name, "other files", FROM_DESCRIPTOR)
     return Ending.BY_QEMU if compression else Ending.BY_FEED_ONCE_OPEN
 
 
-def _needs(name: str, other: str) -> InvalidError:
-    return InvalidError(f"The image {name} needs {other}.", f"{CONVERT}, which writes one file.")
+def _needs(name: str, other: str, remedy: str = CONVERT) -> InvalidError:
+    return InvalidError(f"The image {name} needs {other}.", f"{remedy}.")
 
 
 def truncated_error(name: str) -> CorruptError:

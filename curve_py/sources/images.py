@@ -7,7 +7,6 @@ that only this process can load: local files, and those that must first be read 
 
 from __future__ import annotations
 
-import io
 import os
 import re
 from collections import deque
@@ -15,32 +14,25 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TypeVar
 from urllib.parse import unquote
 
 from curve_py.backup.patience import Patience
 from curve_py.errors import InvalidError
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.sources import http, sector_size, staging
-from curve_py.sources.compression import decompressed
-from curve_py.sources.file import FileSource, open_file
-from curve_py.sources.formats import (
-    HEAD_BYTES,
-    compression_of,
-    detect_format,
-    parse_format,
-    refuse_other,
-)
+from curve_py.sources.compression import COMMANDS
+from curve_py.sources.file import open_file
+from curve_py.sources.formats import HEAD_BYTES, detect_format, parse_format, refuse_other
 from curve_py.sources.http_client import HttpClient
 from curve_py.sources.pin import Pin
 from curve_py.sources.qemu import QemuSource
 from curve_py.sources.source import Source
+from curve_py.sources.unpacking import Unpacker
 from curve_py.sources.wholeness import check_whole
 from curve_py.types import URL_CHARACTERS_MAX, VOLUME_BYTES_MAX
 from curve_py.user_files import expand_home
 
 _FORMS = "Give a path, or a file://, http://, https:// or s3:// URL."
-_Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,14 +74,21 @@ def inspect_image(
     image_format = parse_format(image_format)
     with ExitStack() as stack:
         found = _find(stack, text, secrets)
-        if found.open is None or _compression(found, image_format):
-            flaw = "is compressed" if found.open else "is on a server without ranges"
+        file = Unpacker(found.source.url, image_format)
+        stack.enter_context(file.completing_commands())
+        wrapping = file.wrapping(found.head)
+        if not wrapping and image_format != "raw":
+            refuse_other(file.name, found.head, found.pin.size_bytes)
+        if found.open is None or wrapping:
+            packed = "is compressed" if wrapping in COMMANDS else "is in an archive"
+            flaw = packed if wrapping else "is on a server without ranges"
             raise InvalidError(
                 f"The image {found.source.url} {flaw}, so it cannot be loaded on demand.",
-                "Serve it uncompressed, from S3 or with Range requests and ETags, or load it with "
+                "Serve it unpacked, from S3 or with Range requests and ETags, or load it with "
                 "`curve volume import`.",
             )
-        return _describe(found, found.open, found.source.url, image_format).source
+        file.open = found.open
+        return _describe(found, file, image_format).source
 
 
 @contextmanager
@@ -103,28 +102,11 @@ def prepare_image(
     following = following or Following()
     with ExitStack() as stack:
         found = _find(stack, text, None)
-        name, compression = found.source.url, _compression(found, image_format)
-        if image_format != "raw" and not compression:
-            refuse_other(name, found.head, found.pin.size_bytes)
-        read_whole = partial(_read_whole, found, sha256, following)
-        if found.open and not compression and (found.source.local or not sha256):
-            if sha256:
-                read_whole(partial(deque, maxlen=0))
-            yield _describe(found, found.open, name, image_format)
-            return
-
-        def copy(pieces: Iterator[bytes]) -> io.FileIO:
-            plain = decompressed(name, compression, pieces) if compression else pieces
-            return staging.temporary_copy(name, plain)
-
-        file = stack.enter_context(read_whole(copy))
-        found.source.local = True
-        inner_name = f"{name} (decompressed)" if compression else name
-
-        def open_copy() -> Source:
-            return FileSource(io.FileIO(os.dup(file.fileno())), inner_name)
-
-        yield _describe(found, open_copy, inner_name, image_format)
+        file = stack.enter_context(closing(Unpacker(found.source.url, image_format)))
+        with file.completing_commands():
+            _fetch(found, file, image_format, sha256, following)
+            image = _describe(found, file, image_format)
+        yield image
 
 
 def open_image(source: pb.LoadSource) -> Source:
@@ -150,20 +132,33 @@ def _disk_in(file: Source, name: str, image_format: str, size_bytes: int = 0) ->
     return file if image_format == "raw" else QemuSource(file, name, image_format, size_bytes)
 
 
-def _compression(found: _Found, image_format: str) -> str:
-    return "" if image_format == "raw" else compression_of(found.head)
+def _fetch(found: _Found, file: Unpacker, given: str, sha256: str, following: Following) -> None:
+    """Brings `file` to the image itself, with as few copies as possible."""
+    wrapping = file.wrapping(found.head)
+    if given != "raw" and not wrapping:
+        refuse_other(file.name, found.head, found.pin.size_bytes)
+    compression = wrapping if wrapping in COMMANDS else ""
+    if found.open and not compression and (found.source.local or not (sha256 or wrapping)):
+        file.open = found.open
+        if sha256:
+            _read_whole(found, sha256, following, partial(deque, maxlen=0))
+    else:
+        _read_whole(found, sha256, following, partial(file.copy, compression=compression))
+        found.source.local = True
+    if wrapping:
+        file.unpack(following.progress)
 
 
 def _read_whole(
-    found: _Found, sha256: str, following: Following, use: Callable[[Iterator[bytes]], _Result]
-) -> _Result:
+    found: _Found, sha256: str, following: Following, use: Callable[[Iterator[bytes]], object]
+) -> None:
     patience, name = Patience(following.tell), found.source.url
 
-    def attempt(pieces: Iterator[bytes]) -> _Result:
+    def attempt(pieces: Iterator[bytes]) -> None:
         def progress(done_bytes: int) -> None:
             following.progress(done_bytes, found.pin.size_bytes)
 
-        return use(staging.verified(name, pieces, sha256, progress))
+        use(staging.verified(name, pieces, sha256, progress))
 
     if download := found.download:
         return patience(lambda: attempt(download()))
@@ -172,13 +167,13 @@ def _read_whole(
         return attempt(pieces)
 
 
-def _describe(found: _Found, open_plain: Callable[[], Source], name: str, given: str) -> Image:
-    """`open_plain` opens the image without its compression."""
+def _describe(found: _Found, unpacked: Unpacker, given: str) -> Image:
+    open_plain, name = unpacked.open, unpacked.name
     with ExitStack() as stack:
         file = stack.enter_context(closing(open_plain()))
         size = min(HEAD_BYTES, file.size_bytes)
         head, tail = (bytes(file.read(at, size)) for at in (0, file.size_bytes - size))
-        image_format = detect_format(name, given, head, tail, file.size_bytes)
+        image_format = detect_format(name, unpacked.path, given, head, tail, file.size_bytes)
         disk = stack.enter_context(closing(_disk_in(file, name, image_format)))
         if not disk.size_bytes:
             raise InvalidError(f"The disk in {name} is empty.", "Name another image.")
@@ -189,7 +184,7 @@ def _describe(found: _Found, open_plain: Callable[[], Source], name: str, given:
             )
         if isinstance(disk, QemuSource):
             disk.check_tail()
-        check_whole(disk, name, may_be_later_part=image_format == "raw" and not given)
+        check_whole(disk, name, image_format, given)
         is_raw_file = image_format == "raw" and name == found.source.url and not _scheme(name)
         found.source.sector_bytes, reason = sector_size.detect(disk, name if is_raw_file else "")
     # The metaservers' log knows only two formats of images.

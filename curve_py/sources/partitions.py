@@ -50,6 +50,12 @@ def partitions_of(disk: Source, head: bytes) -> list[Partition]:
     return found
 
 
+def has_table(head: bytes) -> bool:
+    """A GPT has an MBR too. The header of a Linux kernel only resembles one."""
+    has_entry = any(kind and size for kind, _, size in _mbr_entries(head))
+    return has_entry and not head.startswith(b"HdrS", 514)
+
+
 def gpt_header_sector(sector: bytes) -> int:
     """The number of the sector for which this GPT header was written; 0 if it is no such header."""
     size, checksum, own, *_ = _GPT.unpack_from(sector)

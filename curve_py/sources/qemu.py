@@ -25,7 +25,7 @@ from curve_py.errors import ClosedError, CorruptError, UnavailableError, Unsuppo
 from curve_py.host_errors import explain
 from curve_py.linux.distribution import install_remedy
 from curve_py.sources import libnbd
-from curve_py.sources.headers import Header, check_header, truncated_error
+from curve_py.sources.headers import MERGE_IN_HYPER_V, Header, check_header, truncated_error
 from curve_py.sources.pin import changed_error
 from curve_py.sources.qemu_feed import QemuFeed
 from curve_py.sources.source import Source
@@ -219,10 +219,21 @@ class _Qemu:
             )
         if "truncated" in reason:
             return truncated_error(self._name)
+        if "log that needs to be replayed" in reason:
+            return CorruptError(
+                f"The image {self._name} was not closed, and its log has unwritten changes.",
+                "Write them with `qemu-img check -r all IMAGE`.",
+            )
+        if self._format == "vmdk" and reason.endswith("command failed: Invalid argument"):
+            reason = "its compressed data is truncated or damaged"
+        remedy = "Copy it again, or check it with `qemu-img check IMAGE`."
+        if self._format == "vhdx":  # QEMU does not say which feature it lacks
+            remedy = (
+                f"Copy it again, unless it has a parent disk. {MERGE_IN_HYPER_V}. QEMU also cannot "
+                "read sectors of 4 KiB, so attach such a disk there and copy it raw."
+            )
         return CorruptError(
-            f"QEMU cannot read the {self._format} image {self._name}: {reason}.",
-            "Check it with `qemu-img check IMAGE`, or copy it again. If it has a parent disk, "
-            "merge the two first.",
+            f"QEMU cannot read the {self._format} image {self._name}: {reason}.", remedy
         )
 
 

@@ -27,17 +27,20 @@ _GRAIN_BYTES = 64 << 10
 _GRAIN = re.compile(rb"(?=[\0\x80].{4}\0{3}..[\0\1]\0\x78[\x01\x5e\x9c\xda])", re.DOTALL)
 
 
-def check_whole(disk: Source, name: str, *, may_be_later_part: bool) -> None:
-    """`may_be_later_part` says that the file only counts as raw because it has no signature."""
+def check_whole(disk: Source, name: str, image_format: str, given: str) -> None:
+    """`given` is the user's format. Without it, a file is raw only because it has no signature."""
     parts = list(_parts(disk))
     if parts and (last := max(parts, key=lambda each: each.end)).end > disk.size_bytes:
+        resize = "qemu-img resize -f raw IMAGE"
+        if image_format != "raw":  # QEMU cannot resize most formats
+            resize = "qemu-img convert -O qcow2 IMAGE NEW && qemu-img resize NEW"
         raise CorruptError(
             f"The image {name} is only a part of a disk: its {last.what} reaches "
             f"{format_size(last.end - disk.size_bytes)} beyond its end.",
             "Copy it again, or join its parts if it is split. Only if the missing part is known to "
-            f"be unused, extend the uncompressed image with `qemu-img resize IMAGE {last.end}`.",
+            f"be unused, extend the image with `{resize} {last.end}`.",
         )
-    if may_be_later_part and not parts and (whole := _cut_from(disk)):
+    if image_format == "raw" and not given and not parts and (whole := _cut_from(disk)):
         raise refusal(name, f"a later part of {whole}", JOIN)
 
 

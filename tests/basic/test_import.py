@@ -96,6 +96,14 @@ def test_so_is_a_compressed_image_with_a_digest(cluster, client, tmp_path, web):
     assert holds(client, content)
 
 
+@pytest.mark.parametrize("command", ["tar -Sczf a.zip disk.raw", "zip -q a.zip disk.vmdk"])
+def test_so_is_the_disk_in_an_archive(cluster, client, tmp_path, web, command):
+    content = write_image(tmp_path / "disk.vmdk")
+    subprocess.run(command.split(), cwd=tmp_path, check=True)
+    assert not run_import(cluster, f"{web.url}/a.zip")
+    assert holds(client, content)
+
+
 def test_a_worker_loads_another_container_on_demand(cluster, client, tmp_path, web):
     content = write_image(tmp_path / "disk.vdi")
     assert run_import(cluster, f"{web.url}/disk.vdi", SLOW)

@@ -31,6 +31,8 @@ from curve_py.rules import memory_budget, store_memory
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
 from curve_py.service.auth import WINDOW_MS
 from curve_py.sizes import format_size
+from curve_py.sources.archives import MEMBERS_MAX as ARCHIVE_MEMBERS_MAX
+from curve_py.sources.unpacking import LAYERS_MAX
 from curve_py.types import CLONES_END_AT
 from metaserver.api.rest.shapes import PAGE_DEFAULT, PAGE_MAX
 from metaserver.domain.fencing import REVOKED_MAX
@@ -162,6 +164,8 @@ def _backups() -> dict[str, str]:
         "object_suspect": duration(SUSPECT_SECONDS),
         "load_suspect": duration(LOAD_SUSPECT_SECONDS),
         "download_patience": duration(PATIENCE_SECONDS),
+        "image_layers": count(LAYERS_MAX),
+        "archive_members": count(ARCHIVE_MEMBERS_MAX),
         "load_fill_percent": count(LOAD_FILL_PERCENT_MAX),
         "rest_backup_objects": count(_LISTED_OBJECTS_MAX),
         "ended_tasks": count(ENDED_MAX),

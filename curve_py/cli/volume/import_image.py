@@ -39,11 +39,12 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Create a volume from a disk image, which may be compressed with xz, gzip, zstd or bzip2.
+    """Create a volume from a disk image.
 
-    With a URL, the volume can be attached and written at once, and the image must stay unchanged
-    until it is loaded. A local file, a compressed image and one with --sha256 are loaded before the
-    command returns.
+    The image may be compressed with xz, gzip, zstd or bzip2, or be the only disk in a tar, OVA or
+    ZIP archive. These, a local file and an image with --sha256 are loaded before the command
+    returns. With any other URL, the volume can be used at once, and the image must stay unchanged
+    until it is loaded.
     """
     keep_buffers()
     output, choices = Output(json), list[str]()

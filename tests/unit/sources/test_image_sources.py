@@ -160,10 +160,10 @@ OTHERS = {
     "HTML": b"\n<!DOCTYPE html><title>Sign in</title>",
     "an HTML": b"<!-- portal -->\n<html>".ljust(512),
     "a text": b'{"error": "not found"}'.ljust(1024),
-    "a text,": b"version https://git-lfs.github.com/spec/v1\n",
+    "a text,": b"Not found\n",
+    "Git LFS": b"version https://git-lfs.github.com/spec/v1\n",
     "lz4": b"\x04\x22\x4d\x18".ljust(512, b"\0"),
     "a DMG": bytes(512) + b"koly".ljust(512, b"\0"),
-    "twice": gzip.compress(lzma.compress(bytes(512))),
     "HTML page": gzip.compress(b"<html>Sign in</html>"),
 }
 

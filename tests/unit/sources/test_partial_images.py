@@ -84,7 +84,7 @@ def test_a_disk_without_its_end_is_refused_until_it_is_extended(command, what):
         os.truncate(DISK, size_bytes)
         assert f"only a part of a disk: its {what}" in refusal()
     assert refusal(DISK, "raw") == refusal()
-    qemu_img("resize", DISK, re.search(r"resize IMAGE (\d+)", refusal())[1])
+    subprocess.run(re.search("`(.*)`", refusal())[1], shell=True, check=True)
     assert size_of() > 318 * MIB
 
 
@@ -259,6 +259,7 @@ def test_the_last_part_of_a_vhd_is_refused(subformat):
         ("a-disk1.vmdk.000000001", b"", "split file"),
         ("a.qcow2.ab", b"", "split file"),
         ("a.img.gz.part02", b"", "split file"),
+        ("a-ctk.vmdk", b"", "split VMDK"),
         ("a-f002.vmdk", b"", "split VMDK"),
     ],
 )
