@@ -102,7 +102,8 @@ def test_diagnostics_hold_no_secret(second, tmp_path):
     with tarfile.open(path) as archive:
         read = {m.name.partition("/")[2]: archive.extractfile(m).read().decode() for m in archive}
     assert sorted(read) == sorted(result["parts"])
-    assert not [name for name in result["missing"] if not name.startswith("host/")]
+    missing = [name for name in result["missing"] if not name.startswith("host/")]
+    assert missing == [f"metrics/{second.address}_7801.txt"]  # a Machine runs no agent
     assert "no_pool" in read["cluster/health.json"]
     assert "curve_cluster_" in read[f"metrics/{second.address}_7301.txt"]
     assert str(second.layout.secret_file) in read["host/settings/agent.toml"]
