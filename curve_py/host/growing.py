@@ -18,7 +18,12 @@ from curve_py.errors import ConflictError, InvalidError
 from curve_py.host import own_disks
 from curve_py.host.disks import directory_bytes
 from curve_py.host.host import WAIT_SECONDS, Host
-from curve_py.host.partitions import device_bytes, extend_data_partition, sysfs_dir
+from curve_py.host.partitions import (
+    device_bytes,
+    extend_data_partition,
+    start_bytes,
+    usable_end_bytes,
+)
 from curve_py.host.record import DiskRecord
 from curve_py.host.retiring import settled_stores
 from curve_py.linux.signatures import read_store
@@ -86,9 +91,8 @@ def _possible_bytes(
         return device_bytes(data)
     if not disk.is_last:
         return had_bytes
-    if disk.kind == "disk":  # the table's second copy takes the end
-        start = 512 * int((sysfs_dir(data) / "start").read_text())
-        return device_bytes(own_disks.present_path(host, disk)) - start - _MIB
+    if disk.kind == "disk":
+        return usable_end_bytes(own_disks.present_path(host, disk)) - start_bytes(data)
     file_bytes = data.stat().st_size
     if size_bytes is None:
         if not disk.path.is_mount():

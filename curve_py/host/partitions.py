@@ -19,6 +19,7 @@ from curve_py.types import log_bytes
 # To tell the kernel, sfdisk first syncs all file systems, so it would hang behind any stalled one.
 _SFDISK = ("--quiet", "--lock", "--no-tell-kernel")
 _MIB = 1024**2
+_TABLE_BYTES_MAX = 20 * 1024  # 128 entries of a GPT, and its header in a sector of 4 KiB
 
 
 def sysfs_dir(device: Path) -> Path:
@@ -47,11 +48,15 @@ def write_table(disk: DiskRecord) -> None:
     starts_mib = [1 + position * share_mib for position in range(disk.store_count)]
     # wipefs erases only the table of a used disk. The same table would bring the old stores back.
     erase_headers(disk.path, [start + offset for start in starts_mib for offset in (0, wal_mib)])
-    table = f"label: gpt\nlabel-id: {disk.table_id}\n"
-    for start_mib in starts_mib:
-        size = "" if start_mib == starts_mib[-1] else f"size={share_mib - wal_mib}MiB, "
-        table += f"start={start_mib}MiB, size={wal_mib}MiB, name=curve-wal\n"
-        table += f"start={start_mib + wal_mib}MiB, {size}name=curve-data\n"
+    # sfdisk rounds whatever it may choose, and every size with a unit, to the disk's optimal I/O
+    # size. That is a whole stripe of a RAID, and need not be a multiple of a MiB.
+    per_mib = _MIB // _sector_bytes(disk.path)
+    table = f"label: gpt\nlabel-id: {disk.table_id}\nfirst-lba: {per_mib}\n"
+    ends_mib = [*starts_mib[1:], usable_end_bytes(disk.path) // _MIB]
+    for start_mib, end_mib in zip(starts_mib, ends_mib, strict=True):
+        data_mib = start_mib + wal_mib
+        for name, first, end in (("wal", start_mib, data_mib), ("data", data_mib, end_mib)):
+            table += f"start={first * per_mib}, size={(end - first) * per_mib}, name=curve-{name}\n"
     run_program("sfdisk", *_SFDISK, "--wipe-partitions=always", disk.path, stdin=table)
     run_program("blockdev", "--rereadpt", disk.path, check=False)  # `find_partitions` checks
 
@@ -83,6 +88,19 @@ def device_bytes(device: Path) -> int:
     return 512 * int((sysfs_dir(device) / "size").read_text())
 
 
+def usable_end_bytes(device: Path) -> int:
+    """Where the last partition ends. The table's second copy lies behind that."""
+    return (device_bytes(device) - _TABLE_BYTES_MAX) // _MIB * _MIB
+
+
+def start_bytes(partition: Path) -> int:
+    return 512 * int((sysfs_dir(partition) / "start").read_text())
+
+
+def _sector_bytes(device: Path) -> int:
+    return int((sysfs_dir(device) / "queue/logical_block_size").read_text())
+
+
 def extend_data_partition(device: Path, position: int) -> None:
     """Moves the last store's end to that of the disk, which may be in use. Raises CurveError,
     OSError.
@@ -90,7 +108,9 @@ def extend_data_partition(device: Path, position: int) -> None:
     number = str(2 * position + 2)
     options = (*_SFDISK, "--no-reread")
     run_program("sfdisk", *options, "--relocate", "gpt-bak-std", device)
-    run_program("sfdisk", *options, "--wipe-partitions=never", "-N", number, device, stdin=", +\n")
+    size_bytes = usable_end_bytes(device) - start_bytes(_partitions(device)[2 * position + 1])
+    line = f", {size_bytes // _sector_bytes(device)}\n"
+    run_program("sfdisk", *options, "--wipe-partitions=never", "-N", number, device, stdin=line)
     run_program("partx", "--update", "--nr", number, device)
     _wait_for_udev()
 
