@@ -36,7 +36,9 @@ AUTHORITY_LIFETIME = timedelta(days=3650)
 SERVER_LIFETIME = timedelta(days=7)
 EARLIER_AUTHORITIES_MAX = 8
 PEM_BYTES_MAX = 16 * 1024
-_BACKDATING = timedelta(days=1)  # for clients whose clocks are behind
+# The start of validity protects nothing, and would shut out every machine whose clock is behind the
+# issuer's, also the issuer itself once its clock is corrected.
+_VALID_FROM = datetime(1970, 1, 1, tzinfo=UTC)
 _RSA_BITS = range(2048, 8192 + 1)
 _CURVES = (ec.SECP256R1, ec.SECP384R1, ec.SECP521R1)
 _HOST_NAME = re.compile(r"(\*\.)?[A-Za-z0-9_-]{1,63}(\.[A-Za-z0-9_-]{1,63})*")
@@ -77,19 +79,21 @@ def cross_sign(old: Authority, new: Authority) -> Authority:
     return replace(new, chain=_pem(links[:EARLIER_AUTHORITIES_MAX]) + new.chain)
 
 
-def prolong(trusted: str) -> str:
-    """Returns stand-ins for these CA certificates, with their names, keys and constraints but a
-    later end. They serve only as trust anchors, whose own signature nobody verifies.
+def prolong(trusted: str, *, keep_end: bool = False) -> str:
+    """Returns stand-ins for these CA certificates, with their names, keys and constraints, but the
+    earliest start and a later end. They serve only as trust anchors, whose own signature nobody
+    verifies.
     """
     key, standing_in = ec.generate_private_key(ec.SECP256R1()), []
     for certificate in _certificates(trusted):
+        end = certificate.not_valid_after_utc if keep_end else _now() + AUTHORITY_LIFETIME
         draft = x509.CertificateBuilder(
             certificate.issuer,
             certificate.subject,
             certificate.public_key(),
             certificate.serial_number,
-            certificate.not_valid_before_utc.replace(tzinfo=None),
-            (_now() + AUTHORITY_LIFETIME).replace(tzinfo=None),
+            _VALID_FROM.replace(tzinfo=None),
+            end.replace(tzinfo=None),
             list(certificate.extensions),
         )
         standing_in.append(draft.sign(key, hashes.SHA256()))
@@ -237,7 +241,7 @@ def _draft(subject: x509.Name, key: PrivateKey, until: datetime) -> x509.Certifi
         .subject_name(subject)
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
-        .not_valid_before(_now() - _BACKDATING)
+        .not_valid_before(_VALID_FROM)
         .not_valid_after(until)
     )
 

@@ -61,7 +61,6 @@ def serving_image(*, is_whole):
 def create_keyring(directory):
     """Its certificate authority must be valid whenever the tests run."""
     certificates.AUTHORITY_LIFETIME = timedelta(days=36500)
-    certificates._BACKDATING = timedelta(days=3650)
     write_file(directory.secret_file, new_keyring(data_tls=True))
 
 

@@ -3,13 +3,15 @@
 import contextlib
 import ssl
 import subprocess
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from curve_py.access import certificates
+from curve_py.access.anchors import anchors, first_expiry
 from curve_py.access.certificates import (
     client_context,
     create_authority,
@@ -17,6 +19,8 @@ from curve_py.access.certificates import (
     load_authority,
     server_context,
 )
+from curve_py.access.key import Key
+from curve_py.access.keyring import Keyring
 from curve_py.access.server_name import SERVER_NAME
 from curve_py.errors import InvalidError
 
@@ -68,6 +72,28 @@ def test_an_intermediate_serves_browsers_and_old_key_files(openssl):
 def test_an_unfit_ca_is_refused(openssl, options, words):
     with pytest.raises(InvalidError, match=words):
         load_authority(*openssl("ca", options))
+
+
+def test_certificates_from_a_clock_that_is_ahead_are_valid(monkeypatch):
+    ahead = datetime.now(UTC) + timedelta(days=400)
+    monkeypatch.setattr(certificates, "_now", lambda: ahead)
+    first = create_authority()
+    assert verifies(first.certificate, first)
+    assert verifies(first.certificate, cross_sign(first, create_authority()))
+
+
+@pytest.mark.parametrize("kind", [Key, Keyring])
+def test_a_stored_ca_that_starts_in_the_future_is_trusted_until_its_own_end(monkeypatch, kind):
+    with monkeypatch.context() as earlier:
+        earlier.setattr(certificates, "_VALID_FROM", datetime.now(UTC) + timedelta(days=2))
+        earlier.setattr(certificates, "AUTHORITY_LIFETIME", timedelta(days=30))
+        early = create_authority()
+    assert not verifies(early.certificate, early)
+    trusted = anchors(Mock(kind, trusted=early.certificate))
+    assert verifies(trusted, early)
+    assert not verifies(trusted, OWN)
+    assert first_expiry(trusted) == first_expiry(early.certificate)
+    assert anchors(Mock(kind, trusted=OWN.certificate)) == OWN.certificate
 
 
 def test_wrong_files_are_refused(monkeypatch):
