@@ -110,10 +110,12 @@ async def _run(
     files = ChunkserverFiles(settings, credential, first)
     reopener = Reopener(files, settings, stop)
     reopener.on_fault = partial(files.begin_reporting, reopener)
+    files.on_renumbered = partial(asyncio.get_running_loop().call_soon_threadsafe, stop.set)
     await reopener.run(
         first,
         lambda native, ending: serve(settings, credential, native, data_address, ending, reopener),
     )
+    files.check_not_renumbered()
 
 
 def advertised_address(settings: ChunkserverSettings) -> str:

@@ -1,14 +1,18 @@
 """The chunkserver's side of curve_py/service/reopening.py: its files, and the report of a fault.
 
-A chunkserver sends no heartbeats while its disk is faulty.
+A chunkserver sends no heartbeats while its disk is faulty. If the disk returns under another device
+number, the process exits: systemd grants the numbers that a unit's devices had at its start.
 Thread: never the asyncio loop, which a hung disk can block.
 """
 
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 import socket
+from collections.abc import Callable
+from pathlib import Path
 
 from chunkserver.devices import readable_path
 from chunkserver.lost import is_absent
@@ -18,7 +22,7 @@ from chunkserver.settings import ChunkserverSettings
 from chunkserver.store import open_store
 from curve_py import clock, supervisor
 from curve_py.access.credential import Credential
-from curve_py.errors import ConflictError, CurveError
+from curve_py.errors import ConflictError, CurveError, UnavailableError
 from curve_py.proto.meta_pb2 import ReportDiskFaultRequest
 from curve_py.service.disk_watch import WatchedFile
 from curve_py.service.meta_client import MetaClient
@@ -37,9 +41,25 @@ class ChunkserverFiles:
         self._credential = credential
         self._paths = (settings.wal.absolute(), settings.data.absolute())
         self._store_id, self._cluster_id = native.store_id, native.cluster_id
+        self._numbers = {path: _device_number(path) for path in self._paths}
+        self._renumbered: Path | None = None
+        self.on_renumbered: Callable[[], object] = lambda: None  # any thread
 
     def missing(self) -> str:
+        for path, number in self._numbers.items():
+            if _device_number(path) not in (0, number) and _is_forbidden(path):
+                self._renumbered = path
+                self.on_renumbered()
+                return str(path)
         return next((str(path) for path in self._paths if is_absent(path, self._store_id)), "")
+
+    def check_not_renumbered(self) -> None:
+        """Raises UnavailableError if only a new process could open the store."""
+        if self._renumbered is not None:
+            raise UnavailableError(
+                f"{self._renumbered} is back under a device number that this process may not open.",
+                "Start the chunkserver again. Under systemd, that happens by itself.",
+            )
 
     def open(self) -> NativeStore:
         native = open_store(self._settings, self._credential)
@@ -72,3 +92,20 @@ class ChunkserverFiles:
                 with contextlib.suppress(CurveError):
                     client.call("ReportDiskFault", request, _CALL_SECONDS)
                 clock.sleep(self._settings.heartbeat_interval_ms / 1000)
+
+
+def _device_number(path: Path) -> int:
+    """0 for a file, and if nothing is there."""
+    try:
+        return path.stat().st_rdev
+    except OSError:
+        return 0
+
+
+def _is_forbidden(device: Path) -> bool:
+    """Whether a cgroup's list of devices refuses it. A wrong owner or mode gives EACCES."""
+    try:
+        os.close(os.open(device, os.O_RDONLY))
+    except OSError as error:
+        return error.errno == errno.EPERM
+    return False
