@@ -62,6 +62,7 @@ stage_system_files() {
     sed "s|/opt/curve/bin|$home/bin|" "$unit" |
       install -Dm644 /dev/stdin "$root/usr/lib/systemd/system/${unit##*/}"
   done
+  install -Dm644 -t "$root/usr/lib/systemd/system-preset" deploy/package/80-curve.preset
   install -Dt "$root/usr/lib/systemd/system-generators" curve_py/host/system/curve-{fstab,volumes}
   install -m644 -t "$work" curve_py/host/system/needrestart.conf deploy/package/{postinst,prerm,postrm}
   for shell in bash zsh fish; do

@@ -56,3 +56,16 @@ def test_the_agents_unit_tries_to_load_only_the_module_that_auto_chooses(tmp_pat
     assert len(scripts) == unit.count("ExecStartPre=")
     script = "\n".join(['modprobe() { echo "$@"; }', *scripts])
     assert subprocess.check_output(["sh", "-c", script], text=True).splitlines() == modules
+
+
+@pytest.mark.system
+def test_the_first_boot_of_an_image_enables_nothing(tmp_path):
+    units, presets = (tmp_path / "usr/lib/systemd" / name for name in ("system", "system-preset"))
+    units.mkdir(parents=True)
+    presets.mkdir()
+    for unit in UNITS:
+        (units / unit.name).write_text(unit.read_text())
+    (units / "other.service").write_text((units / "curve-worker.service").read_text())
+    (presets / "80-curve.preset").write_text((ROOT / "deploy/package/80-curve.preset").read_text())
+    subprocess.run(["systemctl", f"--root={tmp_path}", "preset-all"], check=True)
+    assert [link.name for link in tmp_path.glob("etc/systemd/system/*/*")] == ["other.service"]
