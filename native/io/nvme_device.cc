@@ -54,7 +54,11 @@ uint64_t number_in(const fs::path& attribute) {
 // `result` is -errno or an NVMe status.
 Error refused(const std::string& what, int result) {
   std::string reason = result < 0 ? std::strerror(-result) : "status " + std::to_string(result);
-  if (result == -EACCES) reason += "; before Linux 6.2, passthrough needs CAP_SYS_ADMIN";
+  if (result == -EACCES) {
+    reason +=
+        "; passthrough needs CAP_SYS_ADMIN before Linux 6.2, and if the controller has no log of "
+        "supported commands";
+  }
   return {Code::kIo, what + " failed: " + reason};
 }
 
