@@ -34,6 +34,9 @@ _SERVING_OTHERS = {"gateway": "exports", "share-server": "shares"}
 class Departure:
     name: str  # empty: the host was in no cluster
     advice: list[str] = field(default_factory=list)
+    is_listed: bool = (
+        False  # the cluster was not told, so it may still list the host or its service
+    )
 
 
 def leave(
@@ -53,18 +56,20 @@ def leave(
     services = Services(layout, start=start)
     services.check_host()
     _check_unused(layout, services)
-    advice = []
+    advice, is_listed = [], local
     if local:
         advice.append("Its stores and its metaserver's log keep their data.")
         advice.append(f"If the cluster goes on, run there: curve host remove {record.name} --lost")
     elif not record.has_left and layout.settings_file("client").exists():
         try:
             with open_host(layout, note, start=start) as host:
+                is_listed = isinstance(host.cluster.credential.held(), Key)
                 advice = _leave_cluster(host, consent)
                 record = host.record
         except UnauthenticatedError:  # An interrupted run may have ended this host's secret.
             if set(layout.services()) - {"agent", *SERVICE_ROLES}:
                 raise
+            is_listed = True
             advice.append(
                 "The cluster no longer accepts this host. If it still lists it, run there: "
                 f"curve host remove {record.name}"
@@ -73,7 +78,7 @@ def leave(
         record.has_left = True
         record.save(layout.record_file)
         _clean(layout, services)
-    return Departure(record.name, advice)
+    return Departure(record.name, advice, is_listed)
 
 
 def remove_services(
@@ -102,7 +107,7 @@ def remove_services(
             advice.append(f"On a host with servers, run: {'; '.join(commands)}")
         for file in layout.state_dir.glob(f"{layout.key_file(role).name}*"):  # with its updates
             file.unlink()
-    return Departure(name, advice)
+    return Departure(name, advice, not may_ask)
 
 
 def _check_unused(layout: Layout, services: Services) -> None:

@@ -11,8 +11,8 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from curve_py import clock
+from curve_py.access.key import Role
 from curve_py.client import ChunkserverInfo, Cluster
-from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.members.operations import ListedMetaserver
 from curve_py.errors import (
     ConflictError,
@@ -20,9 +20,13 @@ from curve_py.errors import (
     NotFoundError,
     UnavailableError,
 )
-from curve_py.host import shutting_out
-from curve_py.host.retiring_services import check_replaceable, retire_services, services_of
-from curve_py.proto import meta_pb2 as pb
+from curve_py.host import retiring_uses, shutting_out
+from curve_py.host.retiring_services import (
+    check_replaceable,
+    forget_gateway,
+    retire_services,
+    services_of,
+)
 from curve_py.proto.host_pb2 import ListHostsRequest
 from curve_py.volume_map import split_address
 
@@ -127,14 +131,16 @@ def remove_host(
 ) -> RemovedHost:
     """`name` is the host's name or its IP address. Raises CurveError."""
     stores, metaservers = _servers_of(cluster, name)
-    nodes = {name, *(store.server for store in stores)}
-    in_use = _uses(cluster, nodes)
+    nodes = _names_of(cluster, name, stores)
+    in_use = retiring_uses.uses_of(cluster, nodes)
+    listed = cluster.gateways().list().gateways if consent.lost else ()
+    gateways = [each.name for each in listed if each.name in nodes and each.state == "down"]
     keys = shutting_out.keys_of(cluster, nodes)
     if not (stores or keys) and (address := _last_address(cluster, name)):
         others, found = _servers_of(cluster, address)
         metaservers = found if all(s.life == "removed" for s in others) else metaservers
     services = {node: roles for node in nodes if (roles := services_of(cluster, node))}
-    if not (stores or metaservers or in_use or keys or services):
+    if not (stores or metaservers or in_use or keys or services or gateways):
         members = cluster.membership().list().members
         down = ", ".join(
             _address(m.grpc_address) for m in members if m.grpc_address and not m.is_up
@@ -147,10 +153,12 @@ def remove_host(
                 down and f" A host without disks may be known only by that. These are down: {down}."
             ),
         )
-    if in_use and not consent.lost:
+    for use in () if consent.lost else in_use:
+        if use.is_only_gateway and any(Role.GATEWAY in roles for roles in services.values()):
+            continue
         raise ConflictError(
-            f"The host {name} uses the volume '{in_use[0][1]}'.",
-            "Detach and unpublish its volumes. If the host is gone for good, give --lost.",
+            f"The host {name} uses the volume '{use.volume.name}'.",
+            "Detach, unexport and unpublish its volumes. If it is gone for good, give --lost.",
         )
     for member in metaservers:
         if not (member.is_up or consent.lost or member.state == "leaving"):
@@ -164,22 +172,22 @@ def remove_host(
     retire_stores(cluster, [store.store_id for store in stores], consent, note)
     tokens = shutting_out.revoke_tokens_of(cluster, nodes)
     retired = [key for node in services for key in retire_services(cluster, node, services[node])]
-    for volume_id, _, node in in_use:
-        request = pb.UnpublishVolumeRequest(volume_id=volume_id, node_id=node)
-        cluster.client.call("UnpublishVolume", request, FENCE_SECONDS)
+    for gateway in gateways:  # also those that have no key of their own
+        forget_gateway(cluster, gateway)
     had_keyring = bool(stores or metaservers)
     names = nodes | {_address(store.data_address) for store in stores}
     left_behind = shutting_out.hosts_left_behind(cluster, names) if had_keyring else []
     for member in metaservers:
         remove_metaserver(cluster, member.node_id)
     shutting_out.revoke_keys(cluster, keys)
-    advice = []
+    ended = retiring_uses.end_uses(cluster, nodes, in_use)
+    advice = list(retiring_uses.states_after(cluster, ended))
     if had_keyring:
-        advice = shutting_out.replace_secret(cluster, left_behind, note, is_own=False)
+        advice += shutting_out.replace_secret(cluster, left_behind, note, is_own=False)
     return RemovedHost(
         [store.store_id for store in stores],
         [member.node_id for member in metaservers],
-        [volume for _, volume, _ in in_use],
+        [use.volume.name for use in ended],
         [*(key.name for key in keys), *retired, *tokens],
         advice,
     )
@@ -248,28 +256,23 @@ def _servers_of(
     return stores, [member for member in members if _address(member.grpc_address) in addresses]
 
 
+def _names_of(cluster: Cluster, name: str, stores: Sequence[ChunkserverInfo]) -> set[str]:
+    """An address stands for the host that was there, unless its name now has stores elsewhere."""
+    heard: Mapping[str, str] = cluster.client.call("ListHosts", ListHostsRequest()).last_addresses
+    there = [host for host, address in heard.items() if address == name]
+    found = {*(store.server for store in stores), *(there if len(there) == 1 else ())}
+    leaving = {store.store_id for store in stores}
+    staying = (
+        s for s in cluster.chunkservers() if s.life != "removed" and s.store_id not in leaving
+    )
+    return ({name} | (found - {store.server for store in staying})) - {""}
+
+
 def _last_address(cluster: Cluster, name: str) -> str:
     """Where the leader has last heard the host's agent. Empty if another host was there too."""
     heard: Mapping[str, str] = cluster.client.call("ListHosts", ListHostsRequest()).last_addresses
     address = heard.get(name, "")
     return address if list(heard.values()).count(address) == 1 else ""
-
-
-def _uses(cluster: Cluster, nodes: Collection[str]) -> list[tuple[int, str, str]]:
-    """Returns the id and the name of each volume that one of these nodes has, and the node."""
-    volumes = list(cluster.volumes().list())
-    volumes += [
-        cluster.volumes().get(each.name) for each in cluster.snapshots().list(only_attached=True)
-    ]
-    return [
-        (volume.volume_id, volume.name, node)
-        for volume in volumes
-        for node in nodes
-        if node
-        and node
-        in [a.node_id for a in volume.attachments]
-        + [publication.node_id for publication in volume.publications]
-    ]
 
 
 def _address(host_and_port: str) -> str:

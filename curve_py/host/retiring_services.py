@@ -62,13 +62,13 @@ def retire_services(cluster: Cluster, host: str, roles: Collection[str]) -> list
     if gateways := [key for key in keys if key.role == Role.GATEWAY]:
         for key in gateways:  # It cannot register again, and a repetition still finds it.
             cluster.keys().revoke(key.name)
-        _forget_gateway(cluster, host)
+        forget_gateway(cluster, host)
     for key in keys:
         cluster.keys().revoke(key.name, forget=True)
     return [key.name for key in keys]
 
 
-def _forget_gateway(cluster: Cluster, name: str) -> None:
+def forget_gateway(cluster: Cluster, name: str) -> None:
     deadline = time.monotonic() + _DOWN_SECONDS
     while True:
         try:

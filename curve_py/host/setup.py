@@ -12,7 +12,7 @@ import secrets
 import socket
 import uuid
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from curve_py.access.credential import Credential
@@ -38,11 +38,13 @@ from curve_py.host.disks import plan_disks
 from curve_py.host.first_pool import ensure_first_pool
 from curve_py.host.host import Host, changed_by_another, locked
 from curve_py.host.memory_check import memory_warning
+from curve_py.host.metaserver_step import METASERVERS_WANTED
 from curve_py.host.record import DiskRecord, HostRecord, MetaserverRecord
 from curve_py.host.service_step import ServiceStep
-from curve_py.host.services import Services
+from curve_py.host.services import Services, unit_name
+from curve_py.host.standing import DiskUse, check_not_removed, disk_uses, removed_services
 from curve_py.host.taking_back import check_taken_back
-from curve_py.proto.meta_pb2 import NodeStatus
+from curve_py.proto.meta_pb2 import NODE_ROLE_LEADER, NodeStatus
 from curve_py.rules.pool_settings import parse_disk_class
 from curve_py.service.joining import NEW_TOKEN, Credentials, JoinToken, NodeClaim, token_remedy
 from curve_py.types import NODE_CHARACTERS_MAX, uuid_text
@@ -73,6 +75,8 @@ class Outcome:
     commands: dict[str, list[str]]  # by service of this host
     is_started: bool
     advice: list[str]
+    disks: list[DiskUse] = field(default_factory=list)  # the named ones, if the cluster answers
+    stopped: list[str] = field(default_factory=list)  # services that systemd does not run
 
 
 class Setup:
@@ -127,12 +131,18 @@ class Setup:
                     f"{self._layout.metaserver_dir} has lost the log of this host's metaserver.",
                     "Check that the right disk is mounted, or see docs/guides/recovery.md.",
                 )
+            is_served = record.finished and any(
+                node.role == NODE_ROLE_LEADER
+                for node in restoring.answering(cluster.metaservers, Credential(keyring))
+            )
+            if is_served:
+                check_not_removed(host, disks, adds_metaserver=False)
             reachability.warn_of_firewall(host, reachability.server_ports(disks, True))
             with self._changing(host, keyring):
                 if not own.started:
                     metaserver_step.set_up_metaserver(host, own)
                 self._set_up_disks_and_agent(host, disks)
-            return self._outcome(host, may_create_pool=True)
+            return self._outcome(host, disks, may_create_pool=True, is_served=is_served)
 
     def init_for_restore(self, secret_file: Path | None) -> Outcome:
         """Sets up the first new metaserver of a cluster that has lost all of them."""
@@ -160,7 +170,7 @@ class Setup:
                 moving.add_metaserver(self._layout, self._services, address, self._note)
                 metaserver_step.set_up_metaserver(host, own)
                 self._set_up_disks_and_agent(host, disks)
-            return self._outcome(host, may_create_pool=False)
+            return self._outcome(host, disks, may_create_pool=False, is_served=False)
 
     def join(
         self, token: JoinToken | None, *, metaserver: bool | None, replaces: str, pool: bool
@@ -247,7 +257,7 @@ class Setup:
                 self._set_up_disks_and_agent(host, [])
                 self._optional.start(host)
         advice = f"This host has the key {key.name}, and can use the volumes published to it."
-        return Outcome(record, self._commands(record), self._services.uses_systemd, [advice])
+        return self._read_back(record, self._commands(record), [advice])
 
     def _join_with_keyring(
         self,
@@ -278,6 +288,7 @@ class Setup:
             if metaserver is not False:
                 replaces = replaces or metaserver_step.lost_here(host)
             own = metaserver_step.plan_metaserver(host, metaserver, replaces)
+            check_not_removed(host, disks, adds_metaserver=bool(own))
             new_disks = [disk for disk in disks if not disk.initialized]
             reachability.check_new_servers(host, new_disks, bool(own and not own.initialized))
             with self._changing(host, credentials.keyring):
@@ -288,7 +299,7 @@ class Setup:
                     metaserver_step.set_up_metaserver(
                         host, own, is_optional=not (metaserver or replaces), replaces=replaces
                     )
-            return self._outcome(host, may_create_pool=pool and bool(disks))
+            return self._outcome(host, disks, may_create_pool=pool and bool(disks), is_served=True)
 
     def _join_for_restore(
         self, credential: Credential, leader: NodeStatus, metaserver: bool | None
@@ -316,7 +327,7 @@ class Setup:
                 self._set_up_disks_and_agent(host, disks)
                 if own:
                     metaserver_step.set_up_metaserver(host, own, is_optional=not metaserver)
-            return self._outcome(host, may_create_pool=False)
+            return self._outcome(host, disks, may_create_pool=False, is_served=False)
 
     def _check_identity(self, host: Host, disks: Sequence[DiskRecord]) -> None:
         """A new host that brings stores gets their name and zone, so that placement stays valid."""
@@ -426,23 +437,44 @@ class Setup:
             if self._layout.settings_file(name).exists()
         }
 
-    def _outcome(self, host: Host, *, may_create_pool: bool) -> Outcome:
-        commands = self._commands(host.record)
-        disks = [disk for disk in host.record.disks if disk.service in commands]
-        warning = memory_warning(disks, self._layout, uses_systemd=self._services.uses_systemd)
+    def _outcome(
+        self, host: Host, named: Sequence[DiskRecord], *, may_create_pool: bool, is_served: bool
+    ) -> Outcome:
+        """`is_served`: the cluster answers even if this command has started nothing."""
+        uses_systemd = self._services.uses_systemd
+        can_ask = (is_served or uses_systemd) and not host.awaits_restore
+        removed = removed_services(host) if can_ask else {}
+        commands = {k: v for k, v in self._commands(host.record).items() if k not in removed}
+        advice = [f"The cluster has removed the {k} of this host. {v}" for k, v in removed.items()]
         if host.awaits_restore:
-            advice = list(filter(None, [restoring.NEXT_STEP, warning]))
-            return Outcome(host.record, commands, self._services.uses_systemd, advice)
-        if not self._services.uses_systemd:
-            advice = ["When all hosts run, a new cluster needs a pool: curve pool create", warning]
-            return Outcome(host.record, commands, False, list(filter(None, advice)))
-        advice = [ensure_first_pool(host.cluster, may_create=may_create_pool)]
-        if (count := len(host.cluster.status().metaservers)) < metaserver_step.METASERVERS_WANTED:
-            advice.append(
-                f"The cluster has {count} of the {metaserver_step.METASERVERS_WANTED} metaservers "
-                "that it needs to survive the loss of a host."
-            )
-        return Outcome(host.record, commands, True, list(filter(None, [*advice, warning])))
+            advice.append(restoring.NEXT_STEP)
+        elif uses_systemd:
+            advice.append(ensure_first_pool(host.cluster, may_create=may_create_pool))
+            if (count := len(host.cluster.status().metaservers)) < METASERVERS_WANTED:
+                advice.append(
+                    f"The cluster has {count} of the {METASERVERS_WANTED} metaservers "
+                    "that it needs to survive the loss of a host."
+                )
+        elif not (can_ask and host.cluster.pools()):
+            advice.append("When all hosts run, a new cluster needs a pool: curve pool create")
+        uses, sentences = disk_uses(host, named, self._disk_class) if can_ask else ([], [])
+        disks = [disk for disk in host.record.disks if disk.service in commands]
+        warning = memory_warning(disks, self._layout, uses_systemd=uses_systemd)
+        advice = list(filter(None, [*advice, *sentences, warning]))
+        if host.awaits_restore:
+            return Outcome(host.record, commands, uses_systemd, advice)
+        return replace(self._read_back(host.record, commands, advice), disks=uses)
+
+    def _read_back(
+        self, record: HostRecord, commands: dict[str, list[str]], advice: list[str]
+    ) -> Outcome:
+        """Services of an earlier command may have exited, and this one has not waited for them."""
+        is_started = self._services.uses_systemd
+        stopped = [name for name in commands if is_started and not self._services.is_active(name)]
+        told = [
+            f"The {name} does not run. See: journalctl -u {unit_name(name)}" for name in stopped
+        ]
+        return Outcome(record, commands, is_started, [*told, *advice], stopped=stopped)
 
 
 def _check_texts(options: Options) -> None:

@@ -16,5 +16,10 @@ def pid_of(holder: str) -> int | None:
     return int(found[1]) if found else None
 
 
+def is_task(holder: str) -> bool:
+    """Whether a worker holds the attachment for a backup, a load or a mirror."""
+    return bool(re.match(r"task [0-9]+ \(", holder))
+
+
 def is_same_program(holder: str, other: str) -> bool:
     return _PID.sub(" pid", holder) == _PID.sub(" pid", other)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Sequence
+from dataclasses import asdict
 from itertools import compress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -95,6 +96,7 @@ def outcome_fields(outcome: Outcome) -> dict[str, Any]:
         **outcome.record.model_dump(include={"cluster_id", "name", "address", "zone"}),
         "services": [{"name": name, "command": words} for name, words in outcome.commands.items()],
         "started": outcome.is_started,
+        "disks": [asdict(each) for each in outcome.disks],
         "advice": outcome.advice,
     }
 
@@ -102,7 +104,8 @@ def outcome_fields(outcome: Outcome) -> dict[str, Any]:
 def outcome_lines(outcome: Outcome) -> Iterator[str]:
     host = f"{outcome.record.name} ({outcome.record.address})"
     if outcome.is_started:
-        yield f"{host} is in the cluster, with these services: {', '.join(outcome.commands)}."
+        running = ", ".join(name for name in outcome.commands if name not in outcome.stopped)
+        yield f"{host} is in the cluster, with these services: {running or 'none'}."
     else:
         yield f"{host} is set up. Start these commands now, and keep them running:"
         yield from (f"    {shlex.join(words)}" for words in outcome.commands.values())

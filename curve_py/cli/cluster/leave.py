@@ -50,4 +50,6 @@ def run(
         return
     left = leave(Layout(root), consent, output.note, start=not no_start, local=local)
     sentence = f"{left.name} has left the cluster." if left.name else "This host is in no cluster."
+    if left.is_listed:
+        sentence = f"Curve is taken off {left.name}, but the cluster was not told."
     output.result(asdict(left), sentence, *left.advice)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated
 
@@ -37,6 +38,7 @@ def run(
     """
     from curve_py.host.host import open_host  # too slow for a --help
     from curve_py.host.replacing import NewDisk, await_rebuild, replace_disk
+    from curve_py.host.standing import disk_uses
 
     output = Output(json)
     size_bytes = parse_size(size) if size else None
@@ -55,10 +57,12 @@ def run(
             sentence = f"{path} has replaced the old disk, and runs {names}."
         else:
             sentence = f"{path} runs {names}. See: curve task list --follow"
+        uses, advice = disk_uses(host, disks, wanted.disk_class)
     fields = {
         "service": services[0],
         "services": services,
         "path": str(path),
         "started": is_started,
+        "disks": [asdict(each) for each in uses],
     }
-    output.result({**fields, "command": host.services.command(services[0])}, sentence)
+    output.result({**fields, "command": host.services.command(services[0])}, sentence, *advice)

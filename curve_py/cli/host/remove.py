@@ -34,12 +34,12 @@ def run(
         removed = retiring.remove_host(cluster, name, consent, output.note)
         forget_removed(cluster, ClusterDirectory(dir), removed.store_ids)
         status = cluster.status()
-    advice = [f"Volume '{volume}' is free to be attached elsewhere." for volume in removed.volumes]
+    advice = list(removed.advice)
     if any(s.assigned_count for s in status.chunkservers if s.store_id in removed.store_ids):
         advice.append(
             "Its replicas are rebuilt where another failure domain has space. `curve health` says "
             "if there is none."
         )
     if removed.store_ids or removed.metaserver_ids:
-        advice += [*removed.advice, *retiring.advice_after_removal(len(status.metaservers))]
+        advice += retiring.advice_after_removal(len(status.metaservers))
     output.result({**asdict(removed), "advice": advice}, f"The host {name} is removed.", *advice)

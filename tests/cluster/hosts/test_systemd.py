@@ -52,7 +52,11 @@ def test_from_bare_hosts_to_a_cluster_that_survives_its_first_host(hosts):
     said = two.run(join) + "".join(other.communicate())
     assert other.returncode == 0, said
     assert "The pool 'default' was created" in said, said
+    assert "of the class ssd: 'default'." in said, said
     assert services(three.curve("join")) == ["metaserver", "chunkserver-1", "agent"]
+    stopped = three.run("systemctl stop curve-chunkserver@1 && curve join")
+    assert "services: metaserver, agent.\nThe chunkserver-1 does not run." in stopped, stopped
+    three.run("curve join --disk '/var/lib/my disk'")
     assert services(four.curve(f"join {token} --disk {four.disks[0]}")) == [
         "chunkserver-1",
         "agent",
