@@ -26,7 +26,10 @@ def run(
         found = find_chunkserver(cluster, directory, chunkserver)
         changed = cluster.undrain_chunkserver(found.store_id)
     names = Names(directory)
+    when = "" if changed.state == "up" else " once it is up"
     output.result(
         {"chunkserver": names.fields(changed)},
-        names.told(f"Chunkserver {changed.data_address} is in service; replicas come back to it."),
+        names.told(
+            f"Chunkserver {changed.data_address} is in service; replicas come back to it{when}."
+        ),
     )

@@ -25,7 +25,7 @@ def run(
         enabled = cluster.status().features_enabled
         if Step.RAISE_DATA_TLS in cluster.security().status().steps:
             output.note("TLS for data is being turned on. Follow it with: curve security status")
-    if name in (None, NEWEST_LOG):
+    if name in (None, NEWEST_LOG) and NEWEST_LOG in enabled:
         said = "The upgrade is complete. There is no way back now to the previous release."
     else:
         said = f"These features are on: {', '.join(enabled)}."

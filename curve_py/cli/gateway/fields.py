@@ -50,6 +50,10 @@ def print_change(output: Output, cluster: Cluster, export: ExportInfo, wait_seco
         export = cluster.gateways().wait(export.name, wait_seconds)
     names = ", ".join(path.gateway for path in export.paths) or "no gateway"
     lines = [f"Volume '{export.name}' is exported on {names}."]
+    if export.problem:
+        lines.append(f"It is not served yet: {export.problem}")
+    elif not export.ready:
+        lines.append(f"Its gateways have yet to apply this. See: curve gateway show {export.name}")
     if len(export.paths) == 1 and not export.pinned:
         lines.append("It gets a second gateway as soon as one is up.")
     output.result({"export": export_fields(export)}, *lines, *connect_lines(export))

@@ -24,7 +24,8 @@ def run(
     """
     with Cluster.connect(dir) as cluster:
         mirror = cluster.mirrors().resync(name)
-    lines = [f"This cluster is the standby of mirror '{name}'."]
+    verb = "is" if mirror.role == "standby" else "is becoming"
+    lines = [f"This cluster {verb} the standby of mirror '{name}'."]
     if mirror.kept_as:
         lines.append(f"Its own data is in the snapshots VOLUME@{mirror.kept_as}.")
     if not mirror.round:

@@ -19,5 +19,7 @@ def run(
         policy = cluster.policies().run(name)
     Output(json).result(
         {"policy": asdict(policy)},
-        f"Policy '{name}' runs now. See: curve protection --policy {name}",
+        f"Policy '{name}' runs now. See: curve protection --policy {name}"
+        if all(each.kind != "empty" for each in policy.troubles)
+        else f"Policy '{name}' selects no volume. See: curve policy show {name}",
     )

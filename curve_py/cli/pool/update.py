@@ -56,6 +56,8 @@ def run(
             accept_risk=accept_risk,
         )
     sentences = settings_sentences(pool)
-    if failure_domain:
+    if failure_domain and pool.placement_warning:
+        sentences[:0] = [f"Its failure domain is {pool.failure_domain}.", pool.placement_warning]
+    elif failure_domain:
         sentences.insert(0, f"It keeps its replicas apart by {pool.failure_domain}.")
     Output(json).result({"pool": asdict(pool)}, f"Pool '{pool.name}' is updated.", *sentences)

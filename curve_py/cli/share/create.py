@@ -19,13 +19,13 @@ from curve_py.cli.options import (
 )
 from curve_py.cli.output import Output
 from curve_py.cli.share.fields import NONE, access_line, mount_lines, share_fields, warning_lines
-from curve_py.cli.volume.size import rounding_lines
+from curve_py.cli.volume.size import rounding_lines, size_text
 from curve_py.client import Cluster, ShareList, Shares
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConfigError, UnavailableError
 from curve_py.local.processes import SHARE_SERVER
 from curve_py.local.share_server import LocalShareServer
-from curve_py.sizes import format_size, parse_sector_size, parse_size
+from curve_py.sizes import parse_sector_size, parse_size
 
 # A server that has just started, or a new leader of the metaservers, needs one heartbeat.
 _HEARTBEAT_SECONDS = 3.0
@@ -98,7 +98,7 @@ def run(
         )
     output.result(
         {"share": share_fields(share)},
-        f"Share '{name}' of {format_size(share.size_bytes)} is served by {share.server}.",
+        f"Share '{name}' of {size_text(share.size_bytes)} is served by {share.server}.",
         *rounding_lines(size, share.size_bytes),
         admitted,
         *mount_lines(share, len(listed.servers)),

@@ -8,7 +8,12 @@ import typer
 
 from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
-from curve_py.cli.trash.words import SkipTrashOption, trash_fields, trashed_sentence
+from curve_py.cli.trash.words import (
+    SkipTrashOption,
+    deleted_sentence,
+    trash_fields,
+    trashed_sentence,
+)
 from curve_py.cli.verb import NamesArgument, for_each
 from curve_py.cli.volume.claims import confirm_deletion
 from curve_py.client import Cluster
@@ -35,12 +40,13 @@ def run(
         with Cluster.connect(dir) as cluster:
             share = cluster.shares().get(name)
             confirm_deletion(Output(json), name, share.labels, yes=yes)
+            kept = cluster.volumes().get(name).snapshot_count
             expires_at_ms = cluster.shares().delete(name, force=force, skip_trash=skip_trash)
         Output(json).result(
-            {"deleted": name, **trash_fields(expires_at_ms)},
+            {"deleted": name, "snapshots_kept": kept, **trash_fields(expires_at_ms)},
             trashed_sentence("Share", name, share.volume_id, expires_at_ms)
             if expires_at_ms
-            else f"Share '{name}' is deleted; its space comes back within a minute.",
+            else deleted_sentence("Share", name, kept),
         )
 
     for_each(names, delete, as_json=json)

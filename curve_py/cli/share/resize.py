@@ -9,9 +9,8 @@ import typer
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.share.fields import not_served_line, share_fields
-from curve_py.cli.volume.size import rounding_lines
+from curve_py.cli.volume.size import rounding_lines, size_text
 from curve_py.client import Cluster
-from curve_py.sizes import format_size
 
 
 def run(
@@ -27,7 +26,7 @@ def run(
             share = cluster.shares().wait(name)
     Output(json).result(
         {"share": share_fields(share)},
-        f"Share '{name}' has {format_size(share.size_bytes)} now.",
+        f"Share '{name}' has {size_text(share.size_bytes)} now.",
         *rounding_lines(size, share.size_bytes),
         *([not_served_line(share)] if share.problem else []),
     )

@@ -28,12 +28,12 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Delete volumes in the trash for good, and free their space."""
+    """Delete volumes in the trash for good. Their snapshots stay."""
     if everything and (names or volume_ids):
         raise InvalidError("--all takes no volume.", "Give either a volume or --all.")
     if pool is not None and not (pool and everything):
         raise InvalidError("--pool needs a name and --all.", "Write: --all --pool NAME")
-    output, count = Output(json), 0
+    output, purged = Output(json), set()
     with Cluster.connect(dir) as cluster:
         if everything:
             chosen = list(cluster.trash().list(pool or ""))
@@ -44,6 +44,13 @@ def run(
         for volume in chosen:
             with contextlib.suppress(NotFoundError):  # it expired or was restored meanwhile
                 cluster.trash().purge(volume.volume_id)
-                count += 1
-    subject = "1 volume is" if count == 1 else f"{count} volumes are"
-    output.result({"purged": count}, f"{subject} deleted for good.")
+                purged.add(volume.volume_id)
+        # A snapshot has the name that its volume had, so one name needs only a short list.
+        snapshots = cluster.snapshots().list(chosen[0].name if len(chosen) == 1 else "")
+        kept = sum(each.volume_id in purged for each in snapshots) if purged else 0
+    subject = "1 volume is" if len(purged) == 1 else f"{len(purged)} volumes are"
+    lines = [f"{subject} deleted for good."]
+    if kept:
+        staying = "1 snapshot keeps" if kept == 1 else f"{kept} snapshots keep"
+        lines.append(f"{staying} data and space of what was purged. See: curve snapshot list")
+    output.result({"purged": len(purged), "snapshots_kept": kept}, *lines)

@@ -17,6 +17,15 @@ def trash_fields(expires_at_ms: int | None) -> dict[str, int]:
     return {"trash_expires_at_ms": expires_at_ms} if expires_at_ms else {}
 
 
+def deleted_sentence(kind: str, name: str, snapshot_count: int) -> str:
+    if not snapshot_count:
+        return f"{kind} '{name}' is deleted. Space that no clone uses comes back in the background."
+    return (
+        f"{kind} '{name}' is deleted. Its snapshots stay and keep their space. "
+        f"See: curve snapshot list {name}"
+    )
+
+
 def trashed_sentence(kind: str, name: str, volume_id: int, expires_at_ms: int) -> str:
     """Names the id, because the trash may hold others with this name, also in other pools."""
     return (

@@ -10,9 +10,8 @@ from curve_py.cli.backup.options import LargerSizeOption
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import volume_fields
-from curve_py.cli.volume.size import rounding_lines
+from curve_py.cli.volume.size import rounding_lines, size_text
 from curve_py.client import Cluster
-from curve_py.sizes import format_size
 
 
 def run(
@@ -35,7 +34,7 @@ def run(
     Output(json).result(
         {"volume": volume_fields(volume)},
         f"{'Share' if volume.is_share else 'Volume'} '{volume.name}' of "
-        f"{format_size(volume.size_bytes)} is cloned from '{source}'.",
+        f"{size_text(volume.size_bytes)} is cloned from '{source}'.",
         *[f"It loads in the background: curve task wait {volume.load_id}"] * bool(volume.load_id),
         *(rounding_lines(size, volume.size_bytes, volume.sector_bytes) if size else ()),
     )

@@ -16,11 +16,11 @@ from curve_py.cli.options import (
 )
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import volume_fields
-from curve_py.cli.volume.size import HEADER_LINE, rounding_lines
+from curve_py.cli.volume.size import HEADER_LINE, rounding_lines, size_text
 from curve_py.client import Cluster
 from curve_py.luks.header import HEADER_BYTES
 from curve_py.rules.labels import parse_labels
-from curve_py.sizes import format_size, parse_size
+from curve_py.sizes import parse_size
 
 
 def run(
@@ -63,7 +63,7 @@ def run(
         )
     Output(json).result(
         {"volume": volume_fields(volume)},
-        f"Volume '{volume.name}' of {format_size(volume.size_bytes)} is made.",
+        f"Volume '{volume.name}' of {size_text(volume.size_bytes)} is made.",
         *[HEADER_LINE] * encrypted,
         *rounding_lines(size, volume.size_bytes - header_bytes, volume.sector_bytes),
     )

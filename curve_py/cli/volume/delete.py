@@ -8,7 +8,12 @@ import typer
 
 from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
-from curve_py.cli.trash.words import SkipTrashOption, trash_fields, trashed_sentence
+from curve_py.cli.trash.words import (
+    SkipTrashOption,
+    deleted_sentence,
+    trash_fields,
+    trashed_sentence,
+)
 from curve_py.cli.verb import NamesArgument, for_each
 from curve_py.cli.volume.claims import confirm_deletion
 from curve_py.client import Cluster
@@ -42,16 +47,7 @@ def run(
             {"deleted": name, "snapshots_kept": kept, **trash_fields(expires_at_ms)},
             trashed_sentence("Volume", name, volume.volume_id, expires_at_ms)
             if expires_at_ms
-            else _sentence(name, kept),
+            else deleted_sentence("Volume", name, kept),
         )
 
     for_each(names, delete, as_json=json)
-
-
-def _sentence(name: str, snapshot_count: int) -> str:
-    if not snapshot_count:
-        return f"Volume '{name}' is deleted; its space comes back within a minute."
-    return (
-        f"Volume '{name}' is deleted. Its snapshots stay and keep their space. "
-        f"See: curve snapshot list {name}"
-    )

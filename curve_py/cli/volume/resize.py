@@ -10,12 +10,12 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.volume import encryption
 from curve_py.cli.volume.fields import volume_fields
-from curve_py.cli.volume.size import HEADER_LINE, rounding_lines
+from curve_py.cli.volume.size import HEADER_LINE, rounding_lines, size_text
 from curve_py.client import Cluster
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.luks.header import HEADER_BYTES, LABEL, LABEL_VALUE
 from curve_py.luks.mappings import find_mappings
-from curve_py.sizes import format_size, grown_size, is_increment
+from curve_py.sizes import grown_size, is_increment
 
 _ELSEWHERE = "Repeat this command on each machine that has attached it with --key-file."
 
@@ -41,7 +41,7 @@ def run(
         )
     Output(json).result(
         {"volume": volume_fields(volume)},
-        f"Volume '{volume.name}' has {format_size(volume.size_bytes)} now.",
+        f"Volume '{volume.name}' has {size_text(volume.size_bytes)} now.",
         *[HEADER_LINE] * is_encrypted,
         *[_ELSEWHERE] * (is_encrypted and len(volume.attachments) > is_open),
         *rounding_lines(size, volume.size_bytes - header_bytes, volume.sector_bytes, before_bytes),

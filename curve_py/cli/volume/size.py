@@ -16,6 +16,12 @@ HEADER_LINE = "That includes 16 MiB for the LUKS2 header."
 _NOT_EXACT = "To keep such a size, upgrade the cluster and the volume's users."
 
 
+def size_text(size_bytes: int) -> str:
+    """A whole number of a unit looks exact, so it is marked if it is not."""
+    text = format_size(size_bytes)
+    return text if "." in text or parse_size(text) == size_bytes else f"about {text}"
+
+
 def rounding_lines(
     given: str, size_bytes: int, sector_bytes: int = SECTOR_BYTES, before_bytes: int = 0
 ) -> list[str]:

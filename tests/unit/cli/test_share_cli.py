@@ -116,7 +116,8 @@ async def test_a_share_that_kubernetes_uses(shell):
     assert said == "Share 'data' is not published to k1 any more.\n"
     assert await shell.json("share unpublish data") == {"unpublished": "data", "nodes": ["k2"]}
     assert "--force" in await shell.run("share delete data", 1)
-    assert await shell.json("share delete data --force") == {"deleted": "data"}
+    said = await shell.json("share delete data --force")
+    assert said == {"deleted": "data", "snapshots_kept": 0}
 
 
 async def test_findings(shell):
@@ -144,3 +145,15 @@ def test_the_mount_command_of_an_ipv6_server():
     assert "proto=tcp6,port=7," in share.mount_command
     assert share.mount_command.endswith(" [fd00::1]:/data /mnt/data")
     assert replace(share, server_address="").mount_command == ""
+
+
+async def test_a_lost_host_loses_the_shares_that_it_mounts(shell):
+    await shell.start_server(1)
+    await shell.run("share create data 1GiB")
+    for name, node_id in (("a", "k1"), ("b", "k2")):
+        await shell.publish_directory(name, node_id)
+    assert "uses the volume 'data'" in await shell.run("host remove k1", 1)
+    said = await shell.run("host remove k1 --lost")
+    assert said == "The host k1 is removed.\nShare 'data' is served by n1.\n"
+    clients = (await shell.json("share show data"))["share"]["clients"]
+    assert [each["node_id"] for each in clients] == ["k2"]
