@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import ast
 import os
 import random
 import time
+from pathlib import Path
 
 import pytest
 import typer.main
 from cluster.seams import registry, runner
+from cluster.seams.claims import elsewhere
 
 from curve_py.cli.tree import app
 
@@ -45,3 +48,21 @@ def test_every_command_of_the_modelled_groups_has_a_verb():
     modelled = {command.split()[0] for command in registry.COMMANDS}
     commands = {f"{name} {each}" for name in modelled for each in groups[name].list_commands(None)}
     assert commands - LEFT_OUT.keys() == registry.COMMANDS, "add a verb in seams/verbs"
+
+
+def titles(group):
+    for name in group.list_commands(None):
+        command = group.get_command(None, name)
+        yield from titles(command) if hasattr(command, "list_commands") else [command.title]
+
+
+def test_every_command_that_changes_something_has_its_claim_checked():
+    changing = {each for each in titles(typer.main.get_command(app)) if elsewhere.changes(each)}
+    listed = [command for commands in elsewhere.TESTS.values() for command in commands]
+    assert sorted(changing) == sorted([*registry.CLAIMS, *listed]), "add a step in seams/claims"
+    for test, commands in elsewhere.TESTS.items():
+        file, name = test.split("::")
+        source = (Path(__file__).parents[1] / file).read_text()
+        assert name in [getattr(node, "name", "") for node in ast.parse(source).body], test
+        for command in commands:
+            assert command in source.replace('", "', " "), (test, command)

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import functools
+
 STEP_SECONDS_MAX = 240
 
 
 DECK = []  # the steps of one round
 COMMANDS = set()
+CLAIMS = {}  # by command: the step that checks what it reports
 SET_UPS, CHECKS, REPAIRS, RELEASES, CLEAN_UPS = [], [], [], [], []
 
 
@@ -17,6 +20,26 @@ def verb(*commands, weight=1):
         COMMANDS.update(commands)
         DECK.extend([function] * weight)
         return function
+
+    return register
+
+
+def claim(*commands):
+    """A step that runs these commands with `report`, and compares what they say with the model.
+
+    It runs once, on all servers, between the last round's verbs and its checks.
+    """
+
+    def register(function):
+        @functools.wraps(function)
+        def step(world):
+            world.heal()
+            world.reported.clear()
+            function(world)
+            assert world.reported >= set(commands), "the step has not run all of its commands"
+
+        CLAIMS.update(dict.fromkeys(commands, step))
+        return step
 
     return register
 

@@ -19,15 +19,16 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from cluster.seams import registry, verbs
+from cluster.seams import claims, registry, verbs
 from cluster.seams.registry import STEP_SECONDS_MAX
 from cluster.seams.servers import CrashingCluster
 from cluster.seams.world import World
 from harness.image_server import ImageServer
 from harness.wait import eventually
 
-for _module in pkgutil.iter_modules(verbs.__path__):
-    importlib.import_module(f"{verbs.__name__}.{_module.name}")
+for _package in (verbs, claims):
+    for _module in pkgutil.iter_modules(_package.__path__):
+        importlib.import_module(f"{_package.__name__}.{_module.name}")
 
 
 def run(seed, rounds, metaserver_count):
@@ -63,8 +64,10 @@ def run(seed, rounds, metaserver_count):
 def _steps(seed, rounds):
     order = random.Random(seed)
     yield from (wait_for_features, *registry.SET_UPS)
-    for _ in range(rounds):
+    for number in range(1, rounds + 1):
         yield from order.sample(registry.DECK, len(registry.DECK))
+        if number == rounds:
+            yield from dict.fromkeys(registry.CLAIMS.values())
         yield from registry.CHECKS
     yield from (delete_everything, *registry.CLEAN_UPS, space_comes_back)
 

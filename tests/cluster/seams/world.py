@@ -44,6 +44,7 @@ class World:
         self.key_file = directory / "backup.key"
         create_key_file(self.key_file)
         self.resources = contextlib.ExitStack()  # the runner closes it
+        self.reported = set()  # the commands that the present claim has run
         self._parts = {}
         self._numbers = itertools.count(1)
 
@@ -100,7 +101,7 @@ class World:
         self.note(
             f"{info.name} is id {volume.id} in {pool.name}: {size} B, {info.stripe_count} wide"
         )
-        self._add(self.volumes, volume)
+        self.add(self.volumes, volume)
         return volume
 
     def snapshot(self, *volumes):
@@ -109,10 +110,10 @@ class World:
         for volume, info in zip(volumes, self.client.snapshots().create(names), strict=True):
             self.note(f"{info.name} is id {info.snapshot_id}")
             snapshot = Snapshot(info.snapshot_id, info.name, volume, volume.size, volume.content)
-            self._add(self.snapshots, snapshot)
+            self.add(self.snapshots, snapshot)
         return snapshot
 
-    def _add(self, records, record):
+    def add(self, records, record):
         assert record.id not in self.ever, "an id was given out twice"
         self.ever[record.id] = record
         records.append(record)

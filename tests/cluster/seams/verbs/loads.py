@@ -40,7 +40,7 @@ def import_url(world):
 
 
 @verb("task retry", "task list")
-def change_source_and_retry(world):
+def change_source_and_retry(world, retry=None):
     transfers = world.client.transfers()
     path, task_id = import_image(world, world.web.url, 8 * MIB)
     modified_ns = path.stat().st_mtime_ns
@@ -48,9 +48,9 @@ def change_source_and_retry(world):
     eventually(lambda: transfers.get(task_id).state in ("failed", "done"), seconds=STEP_SECONDS_MAX)
     os.utime(path, ns=(0, modified_ns))
     if transfers.get(task_id).state == "done":  # a busy machine changed the source too late
-        change_source_and_retry(world)
+        change_source_and_retry(world, retry)
     else:
-        transfers.retry(task_id)
+        (retry or transfers.retry)(task_id)
 
 
 @verb("volume clone", weight=2)

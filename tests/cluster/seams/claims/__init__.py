@@ -1,0 +1,1 @@
+"""What each command reports, compared with the cluster and with the model."""
