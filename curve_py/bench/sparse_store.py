@@ -67,6 +67,8 @@ def sparse_store(
                 wal_bytes=wal_bytes,
                 options=options,
                 data_devices=devices,
+                # A loop device can stall for long over a huge file, which would close the store.
+                disk_timeout_seconds=int(_WAIT_SECONDS),
             )
         )
         cluster = stack.enter_context(Cluster.connect(local.directory.path))

@@ -120,6 +120,11 @@ class CurveSystem:
                     text = answer.read().decode()
             except OSError as error:
                 raise UnavailableError(f"{chunkserver.name} does not answer: {error}.") from None
+            if "\ncurve_chunkserver_out_of_service 1" in text:
+                raise UnavailableError(
+                    f"{chunkserver.name} has closed its store, because its disk hangs or fails.",
+                    "Check the disk, and run the benchmark on an idle machine.",
+                )
             found.append(parse_gauge(text, f"curve_chunkserver_{name}"))
         return found
 

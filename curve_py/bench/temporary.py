@@ -112,6 +112,7 @@ def temporary_cluster(
     data_devices: Sequence[Path] = (),
     wal_devices: Sequence[Path] = (),
     place: Callable[[LocalCluster], None] | None = None,
+    disk_timeout_seconds: int = 0,
 ) -> Iterator[LocalCluster]:
     """A cluster in a new directory in `parent` or $TMPDIR, by default with three metaservers.
 
@@ -122,6 +123,8 @@ def temporary_cluster(
     keys: dict[str, str | int] = {"preallocation": f'"{preallocation}"'}
     if wal_bytes:
         keys["wal_bytes"] = wal_bytes
+    if disk_timeout_seconds:
+        keys["disk_timeout_seconds"] = disk_timeout_seconds
     if options:
         keys["options"] = options
     made = tempfile.mkdtemp(prefix="curve-bench-", dir=parent)
