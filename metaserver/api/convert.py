@@ -12,6 +12,7 @@ from curve_py.proto.transfer_pb2 import BackupTarget
 from curve_py.qos import NO_LIMITS
 from curve_py.records.by_name import message_from
 from curve_py.types import PROTOCOL_VERSION, volume_uuid
+from metaserver.domain.policies import is_stopped
 from metaserver.domain.reach import copyset_count
 from metaserver.domain.repositories import backup_key
 from metaserver.domain.snapshot_index import By
@@ -132,7 +133,7 @@ def schedule_message(state: MetaState, schedule: Schedule) -> SnapshotSchedule:
         name=schedule.name,
         every_seconds=schedule.every_seconds,
         keep=schedule.keep,
-        next_at_ms=0 if policy and policy.paused else next_at_ms,
+        next_at_ms=0 if policy and is_stopped(state, policy) else next_at_ms,
         failure=schedule.failure,
         backup=target_message(state, schedule.backup) if schedule.backup else None,
         backed_up_at_ms=schedule.backed_up_at_ms,

@@ -119,7 +119,7 @@ class PolicyCalls(Calls):
             owner=policy.owner.key,
             paused=is_stopped(state, policy),
             paused_by_user=policy.paused,
-            next_at_ms=0 if policy.paused else policy.runs.next_at_ms,
+            next_at_ms=0 if is_stopped(state, policy) else policy.runs.next_at_ms,
             ran_at_ms=policy.runs.began_at_ms,
             volume_count=volume_count,
             troubles=troubles,
