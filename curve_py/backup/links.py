@@ -38,7 +38,11 @@ def link_among(files: Iterable[str]) -> Link | None:
 
 def chain_of(snapshot: Description) -> str:
     """It outlasts renames. A cluster that is founded again repeats it for another volume."""
-    return _hash(snapshot.volume_uuid)
+    return chain_of_volume(snapshot.volume_uuid)
+
+
+def chain_of_volume(uuid: str) -> str:
+    return _hash(uuid)
 
 
 def origin_of(manifest: Manifest) -> str:

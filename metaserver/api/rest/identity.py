@@ -88,6 +88,11 @@ async def _backend_by_id(
     return _BackendById(**shared, volume_id=volume_id)
 
 
+# For a list. Unlike a name, an id outlasts a rename and never passes to another volume.
+OfVolume = Annotated[
+    int, Query(ge=0, lt=ID_END, description="Only those of the volume with this id.")
+]
+
 # For a route whose operations name one volume, share or snapshot.
 ClusterById = Annotated[Backend, Depends(_backend_by_id)]
 

@@ -42,9 +42,9 @@ class Access:
     secrets: TransferSecrets | None
 
 
-async def urls_of(state: MetaState, volume_name: str) -> list[str]:
-    """The repositories of one volume or, without a name, of all."""
-    remotes = await _remotes(state, volume_name, with_ended=True)
+async def urls_of(state: MetaState, volume_name: str, volume_id: int = 0) -> list[str]:
+    """The repositories of one volume or, without a name or an id, of all."""
+    remotes = await _remotes(state, volume_name, volume_id, with_ended=True)
     named = {n: e.url for n, e in state.repositories.items() if may_use(acting_key.get(), e)}
     name_of = {url: name for name, url in named.items()}
     used = (name_of.get(e.url, e.url) for e in remotes if not e.repository or e.url in named)
@@ -88,13 +88,19 @@ async def target_at(
     )
 
 
-async def _remotes(state: MetaState, volume_name: str, *, with_ended: bool) -> list[Remote]:
+async def _remotes(
+    state: MetaState, volume_name: str, volume_id: int = 0, *, with_ended: bool
+) -> list[Remote]:
     """Those of schedules, then those of transfers; of each, the newest first. Of the volumes that
     share a target, the newest stands for all.
     """
     remotes: list[Remote] = []
     index, table = state.snapshots, state.transfers
-    if volume_name:
+    if volume_id:
+        ids = {volume_id} & index.scheduled
+        transfers = [each for each in table.ended.values() if each.volume_id == volume_id]
+        transfers += table.of(volume_id)
+    elif volume_name:
         named = state.find_volume(volume_name, 0)
         ids = {named.volume_id} & index.scheduled if named else set()
         transfers = state.transfers_named(volume_name)

@@ -33,21 +33,23 @@ from curve_py.client.snapshots import operations as snapshot_operations
 from curve_py.client.transfers import operations as transfer_operations
 from curve_py.durations import parse_duration
 from curve_py.errors import CurveError, InvalidError
-from curve_py.proto.meta_pb2 import LoadVolumeRequest
+from curve_py.proto.meta_pb2 import GetVolumeRequest, LoadVolumeRequest
 from curve_py.proto.snapshot_pb2 import SnapshotSchedule, UpdateSchedulesRequest
 from curve_py.proto.transfer_pb2 import ChangeTransferRequest, CreateBackupRequest, TransferSecrets
 from curve_py.records.transfers import BackupOrders, TransferInfo, transfer_info
+from curve_py.records.volumes import VolumeInfo, volume_info
 from curve_py.sizes import parse_rate
 from curve_py.types import URL_CHARACTERS_MAX
 from metaserver.adapters.repository_calls import off_loop
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.errors import Error, describe
-from metaserver.api.rest.identity import ClusterById
+from metaserver.api.rest.identity import ClusterById, OfVolume
 from metaserver.api.rest.permissions import needs, needs_cluster_admin
 from metaserver.api.rest.routers import api_router
 from metaserver.features.backups import repositories
 from metaserver.features.backups.repositories import Access, access_to, target_at
+from metaserver.features.backups.search import by_text, of_volume
 from metaserver.features.transfers.rest import TaskId
 from metaserver.features.volumes.rest import NewClone, Volume, volume_of
 
@@ -139,7 +141,7 @@ class Adoption(shapes.Body):
 
 class _Listed(NamedTuple):
     place: str
-    describe: Callable[[], Backup]  # blocks
+    describe: Callable[[], Backup] | None  # blocks; None: a search has got only this far
 
 
 class _Cursor(NamedTuple):
@@ -172,12 +174,21 @@ class _Catalog(BackupCatalog):
         self._repository.listed_objects_max = _LISTED_OBJECTS_MAX
         self._notes = ClusterNotes(self._repository, call)
 
-    def listed(self, volume: str, after: str, count: int) -> Sequence[_Listed]:
+    def listed(
+        self, volume: str | VolumeInfo, text: str, after: str, count: int
+    ) -> Sequence[_Listed]:
         def read(backup: layout.Backup) -> Backup:
             return shapes.extended(Backup, self._info(backup), url=self._repository.reference)
 
-        backups = self._repository.page(volume, after, count)
-        return [_Listed(each.place, partial(read, each)) for each in backups]
+        stop = ""
+        if isinstance(volume, VolumeInfo):
+            backups = of_volume(self._repository, volume, after, count)
+        elif text:
+            backups, stop = by_text(self._repository, text, after, count)
+        else:
+            backups = self._repository.page(volume, after, count)
+        listed = [_Listed(each.place, partial(read, each)) for each in backups]
+        return [*listed, _Listed(stop, None)] if stop else listed
 
 
 async def _credentials(
@@ -207,6 +218,14 @@ async def list_backups(
     cluster: Cluster,
     credentials: Credentials,
     volume: shapes.Filter = "",
+    volume_id: OfVolume = 0,
+    search: Annotated[
+        str,
+        Query(
+            max_length=shapes.TEXT_CHARACTERS_MAX,
+            description="A part of the name. Pages may be short or empty before the last.",
+        ),
+    ] = "",
     url: Annotated[str, Query(max_length=URL_CHARACTERS_MAX)] = "",
     after: shapes.After = 0,
     limit: shapes.Limit = shapes.PAGE_DEFAULT,
@@ -221,12 +240,20 @@ async def list_backups(
         raise InvalidError("S3 credentials are for one repository.", "Name it in `url`.")
     if cursor and after:
         raise InvalidError("`cursor` and `after` exclude each other.", "Give only `cursor`.")
+    if sum(map(bool, (volume, volume_id, search))) > 1:
+        raise InvalidError("`volume`, `volume_id` and `search` exclude each other.", "Give one.")
+    if search and after:
+        raise InvalidError("A search cannot skip to a position.", "Give `cursor`, not `after`.")
+    whose: str | VolumeInfo = volume
+    if volume_id:
+        request = GetVolumeRequest(volume_id=volume_id)
+        whose = volume_info(await cluster.client.call("GetVolume", request))
     state = await cluster.current_state()
-    urls = [url] if url else await repositories.urls_of(state, volume)
+    urls = [url] if url else await repositories.urls_of(state, volume, volume_id)
     start = _Cursor.decode(cursor, urls) if cursor else _Cursor()
     errors: dict[str, Error] = {}
 
-    async def search(index: int, where: str) -> Sequence[_Listed]:
+    async def list_at(index: int, where: str) -> Sequence[_Listed]:
         try:
             if index >= _REPOSITORIES_MAX:
                 message = f"One request searches at most {_REPOSITORIES_MAX} repositories."
@@ -235,18 +262,22 @@ async def list_backups(
                 return ()
             access = await access_to(cluster, state, where, credentials)
             place = start.place if where == start.url else ""
-            return await off_loop(lambda: _Catalog(access).listed(volume, place, after + limit + 1))
+            count = after + limit + 1
+            return await off_loop(lambda: _Catalog(access).listed(whose, search, place, count))
         except CurveError as error:
             if url:
                 raise
             errors[where] = describe(error)
             return ()
 
-    found = await asyncio.gather(*(search(*each) for each in enumerate(urls)))
+    found = await asyncio.gather(*(list_at(*each) for each in enumerate(urls)))
     # The order of `urls` changes with each new transfer, and would shift the pages.
     by_url = sorted(zip(urls, found, strict=True))
     page, more = shapes.page_of([(u, each) for u, own in by_url for each in own], after, limit)
-    backups = await off_loop(lambda: list(in_order(lambda each: each[1].describe(), page)))
+    if stops := [at for at, (_, each) in enumerate(page) if each.describe is None]:
+        page, more = page[: stops[0] + 1], stops[0]
+    reads = [each.describe for _, each in page if each.describe]
+    backups = await off_loop(lambda: list(in_order(lambda read: read(), reads)))
     searched = [SearchedRepository(each, errors.get(each)) for each in urls]
     if more is None:
         return BackupPage(backups, searched, None, next=None)

@@ -13,7 +13,6 @@ from curve_py.client.clones import operations as clone_operations
 from curve_py.client.core.requests import get_volume
 from curve_py.client.snapshots import operations as snapshot_operations
 from curve_py.errors import NotFoundError
-from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.identity import ClusterById
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
@@ -23,7 +22,7 @@ from metaserver.domain.state import MetaState, not_found
 from metaserver.features.volumes.records import Volume
 from metaserver.features.volumes.rest import NewClone, volume_of
 from metaserver.features.volumes.rest import Volume as VolumeAnswer
-from metaserver.service.acting_key import is_visible, own_pool
+from metaserver.service.acting_key import is_visible
 from metaserver.service.passes import in_slices
 
 router = api_router()
@@ -50,13 +49,12 @@ class FamilyPage(Page):
 @router.get("/volumes/{name}/family", tags=["volumes"])
 @needs("ListVolumes")
 async def get_family(
-    cluster: Cluster, name: PathName, after: After = 0, limit: Limit = PAGE_DEFAULT
+    cluster: ClusterById, name: PathName, after: After = 0, limit: Limit = PAGE_DEFAULT
 ) -> FamilyPage:
     """The tree of snapshots and clones that the volume is in. Parents precede their children."""
+    volume = await cluster.run(get_volume(name))  # the leader refuses a volume of another pool
     state = await cluster.current_state()
-    if own_pool():  # the leader refuses a volume of another pool
-        await cluster.run(get_volume(name))
-    top = state.find_volume(name, 0)
+    top = state.find_volume("", volume.volume_id)
     if top is None or not _is_shown(state, top):
         raise NotFoundError(not_found(name, 0))
     while (parent := state.volumes.get(_parent_id(top))) and _is_shown(state, parent):

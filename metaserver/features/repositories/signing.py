@@ -31,11 +31,11 @@ _KEY_CHARACTERS_MAX = _MARK_BYTES_MAX = 1024
 _OPEN_MAX = 16
 _OF_VIEWERS = {
     "get": r"curve-repository\.json|backups/.*",
-    "list": r"(backups|renamed|data)/.*",
+    "list": r"(backups|renamed|chains|data)/.*",
 }
 _OF_PROVISIONERS = {
     "get": r"curve-repository\.json|(backups|data|mirrors)/.*",
-    "list": r"(backups|renamed|data|mirrors|claims/volumes)/.*",
+    "list": r"(backups|renamed|chains|data|mirrors|claims/volumes)/.*",
     "delete": r"(backups|chains|data|mirrors|claims/volumes)/.*",
     "mark": r"backups/[^/]+/[^/]+/(deleting|damaged|reader-[^/]+)",
 }

@@ -87,7 +87,7 @@ class SnapshotCalls(Calls):
         self, request: pb.ListSnapshotsRequest, context: Any
     ) -> pb.SnapshotList:
         state = await self._replicator.read_barrier()
-        ids = _matching_ids(state, request)
+        ids = matching_ids(state, request)
         first = bisect_right(ids, request.after_id)
         end = first + min(request.limit or _LIST_MAX, _LIST_MAX)
         page, more = [state.volumes[i] for i in ids[first:end]], end < len(ids)
@@ -180,7 +180,7 @@ def check_named(name: str, snapshot_id: int) -> None:
         raise InvalidError("The request names no snapshot.")
 
 
-def _matching_ids(state: MetaState, request: pb.ListSnapshotsRequest) -> Sequence[int]:
+def matching_ids(state: MetaState, request: pb.ListSnapshotsRequest) -> Sequence[int]:
     """Sorted."""
     filters: dict[By, int | str] = {
         By.VOLUME_NAME: request.volume_name,

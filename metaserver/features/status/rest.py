@@ -11,6 +11,7 @@ from pydantic import Field
 
 from curve_py.client.status import activity, health
 from curve_py.client.volumes import conditions
+from curve_py.records.by_name import record_from
 from curve_py.records.status import ClusterStatus, cluster_status
 from curve_py.rules.health.findings import HealthReport
 from curve_py.types import ACTIVITY_VOLUMES_MAX
@@ -20,6 +21,7 @@ from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, Limit, extended
 from metaserver.features.chunkservers.rest import Chunkserver
+from metaserver.service.acting_key import own_pool
 
 router = api_router(tag="cluster")
 
@@ -29,10 +31,20 @@ VolumeIds = Annotated[
 ]
 
 
+@dataclass(frozen=True)
+class PoolCondition:
+    pool_id: int
+    copysets_degraded: int
+    copysets_at_risk: int
+    copysets_without_leader: int
+    copysets_cut_off: int  # they may serve I/O, but send no heartbeats
+
+
 @dataclass(frozen=True, kw_only=True)
 class Status(ClusterStatus):
     chunkservers: tuple[Chunkserver, ...]
     provisioned_bytes: int  # what all replicas would take if every volume were full
+    pool_conditions: Sequence[PoolCondition]
 
 
 @dataclass(frozen=True)
@@ -48,8 +60,16 @@ async def get_status(cluster: Cluster) -> Status:
     status, state = cluster_status(message), await cluster.state_as_of(message)
     pools = state.pools.values()
     provisioned_bytes = sum(state.provisioned_bytes[p.pool_id] * p.replica_count for p in pools)
+    visible = {each.pool_id for each in pools if own_pool() in ("", each.name)}
+    troubles = (each for each in message.pool_conditions if each.pool_id in visible)
     servers = tuple(extended(Chunkserver, each) for each in status.chunkservers)
-    return extended(Status, status, chunkservers=servers, provisioned_bytes=provisioned_bytes)
+    return extended(
+        Status,
+        status,
+        chunkservers=servers,
+        provisioned_bytes=provisioned_bytes,
+        pool_conditions=[record_from(PoolCondition, each) for each in troubles],
+    )
 
 
 @router.get("/health")

@@ -9,10 +9,13 @@ from fastapi import Path
 
 from curve_py.client.replicas import operations as replica_operations
 from curve_py.client.transfers import operations as transfer_operations
+from curve_py.errors import InvalidError
+from curve_py.proto.transfer_pb2 import ListTransfersRequest, TransferPage
 from curve_py.records.replicas import TaskList, task_list
 from curve_py.records.transfers import TransferInfo
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.identity import OfVolume
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_MAX, After, Limit
@@ -30,12 +33,25 @@ class TaskPage(shapes.Page, TaskList):
 @router.get("")
 @needs("ListTasks")
 async def list_tasks(
-    cluster: Cluster, volume: shapes.Filter = "", after: After = 0, limit: Limit = PAGE_MAX
+    cluster: Cluster,
+    volume: shapes.Filter = "",
+    volume_id: OfVolume = 0,
+    after: After = 0,
+    limit: Limit = PAGE_MAX,
 ) -> TaskPage:
     """The moves of replicas, and a page of the backups and loads (`transfers`) of one volume or of
     all.
     """
-    page = await cluster.run(replica_operations.task_page(after, limit, volume))
+    if volume and volume_id:
+        raise InvalidError("`volume` and `volume_id` exclude each other.", "Give one.")
+    page = await cluster.run(replica_operations.task_page(after, 1 if volume_id else limit, volume))
+    if volume_id:
+        part = TransferPage(after_id=after, limit=limit)
+        request = ListTransfersRequest(volume_id=volume_id, page=part)
+        own = await cluster.client.call("ListTransfers", request)
+        del page.transfers[:]
+        page.transfers.extend(own.transfers)
+        page.next_after_id = own.next_after_id
     return shapes.extended(TaskPage, task_list(page), next=page.next_after_id or None)
 
 

@@ -14,16 +14,18 @@ from curve_py.types import CHUNK_BYTES, CLAIM_LABEL
 from metaserver.api.convert import volume_message
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
-from metaserver.api.rest.identity import ClusterById
+from metaserver.api.rest.identity import ClusterById, OfVolume
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Force, Limit, PathName
+from metaserver.domain.snapshot_index import common_ids
 from metaserver.domain.state import MetaState
 from metaserver.features.volumes import records
 from metaserver.service.acting_key import own_pool
 from metaserver.service.passes import in_slices
 
 router = api_router("/volumes", tag="volumes")
+_DRIVERS = ("kubernetes.", "csi.")  # prefixes of labels
 
 
 Health = Literal[
@@ -105,8 +107,10 @@ def _nodes(volume: VolumeInfo | records.Volume) -> list[str]:
     return sorted(nodes.union(each.node_id for each in volume.publications))
 
 
-def _matches(volume: records.Volume, wanted: str) -> bool:
-    texts = (volume.name, _claim(dict(volume.labels)), *_nodes(volume))
+def _matches(volume: records.Volume, wanted: str, with_labels: bool) -> bool:
+    texts = [volume.name, _claim(dict(volume.labels)), *_nodes(volume)]
+    if with_labels:  # the driver's keys are the same on all claims, and would match too much
+        texts += (f"{k}={v}" for k, v in volume.labels if not k.startswith(_DRIVERS))
     return wanted in "\n".join(texts).casefold()
 
 
@@ -139,19 +143,25 @@ def _rank(state: MetaState, volume: records.Volume, sort: str) -> int | str:
 async def list_volumes(
     cluster: Cluster,
     search: Filter = "",
+    with_labels: bool = False,
+    volume_id: OfVolume = 0,
     health: Health = "",
     sort: Literal["id", "name", "claim", "pool", "size"] = "id",
     descending: bool = False,
     after: After = 0,
     limit: Limit = PAGE_DEFAULT,
 ) -> VolumePage:
-    """`search` is a part of the name, the claim or a node, in any letter case. Only in the default
-    order do the later pages stay in place when a volume is deleted.
+    """`search` is a part of the name, the claim or a node, in any letter case; `with_labels`, also
+    of a KEY=VALUE. Only in the default order do the later pages stay in place when a volume is
+    deleted.
     """
     state = await cluster.current_state()
     ids = state.plain_ids_in(own_pool())
+    if volume_id:
+        ids = common_ids([volume_id], ids)
     if wanted := search.strip().casefold():
-        ids = [each.volume_id async for each in _records(state, ids) if _matches(each, wanted)]
+        found = _records(state, ids)
+        ids = [each.volume_id async for each in found if _matches(each, wanted, with_labels)]
     if health:
         ids = await _with_health(cluster, list(ids), health)
     if sort == "id" and not descending:
@@ -194,7 +204,7 @@ async def rename_volume(cluster: ClusterById, name: PathName, body: NewName) -> 
 
 @router.get("/{name}/usage")
 @needs("GetVolumeUsage")
-async def get_volume_usage(cluster: Cluster, name: PathName) -> VolumeUsage:
+async def get_volume_usage(cluster: ClusterById, name: PathName) -> VolumeUsage:
     """Asks the chunkservers how much space the volume takes."""
     return await cluster.run(operations.get_usage(name))
 
