@@ -236,8 +236,7 @@ def test_no_form_acts_on_another_volume_that_has_taken_the_name(page, cluster, t
         return {f"Type “{name}” to confirm": name}
 
     target = {"Repository": "Enter a URL…", "URL": tmp_path.as_uri()}
-    create()
-    open_volume(page, "moving")
+    volume, _ = create()
     for action, fields in {
         "Delete": typed("moving"),
         "Resize": {"New size": "+1MiB"},
@@ -254,6 +253,8 @@ def test_no_form_acts_on_another_volume_that_has_taken_the_name(page, cluster, t
         "Clone moving@s": {"Name of the clone": "wrong"},
         "Back up moving@s": target,
     }.items():
+        page.goto(f"{page.url.partition('#')[0]}#/volumes?id={volume.volume_id}")
+        expect(page).to_have_url(re.compile(f"name=moving&id={volume.volume_id}$"))
         button(page, action).click()
         root.volumes().rename("moving", f"moved-{next(serial)}")
         volume, snapshot_id = create()

@@ -140,7 +140,7 @@ def test_every_file_of_the_dashboard_is_served(installed):
     [address] = json.loads(installed.run("curve", "dashboard", "--json").stdout)["addresses"]
     source = ROOT / "metaserver/entrypoints/dashboard"
     with httpx.Client(base_url=address, trust_env=False, timeout=120) as http:
-        assert http.get("/").content == (source / "index.html").read_bytes()
+        assert "/app.js" in http.get("/").text
         for file in filter(Path.is_file, source.rglob("*")):
             assert http.get(f"/assets/{file.relative_to(source)}").content == file.read_bytes()
 

@@ -2,7 +2,7 @@
 // fails only with an ApiError. A change takes the record that the user saw and not just its name,
 // so that the server refuses it if the name has passed to another one.
 
-import { currentToken } from "./session.js";
+import { currentToken, noteRefused } from "./session.js";
 
 /** @typedef {Record<string, any>} Answer A record of the API; /openapi.json lists its fields. */
 
@@ -12,7 +12,8 @@ const BUSIEST_MAX = 5;
 const LIST_MAX = 500;
 const TASKS_MAX = 1500; // A policy can queue a backup of every volume.
 const READ_SECONDS = 15;
-const SLOW_SECONDS = 90; // for changes, and for reading backup repositories
+const SLOW_SECONDS = 90; // for changes, backup repositories, and health without a quorum
+const BACKUPS_PER_PAGE = 100;
 
 export class ApiError extends Error {
   /**
@@ -23,6 +24,7 @@ export class ApiError extends Error {
     super(message);
     this.status = status;
     this.remedy = remedy;
+    this.subject = ""; // What a read asked for.
   }
 }
 
@@ -30,7 +32,8 @@ export class ApiError extends Error {
 
 /** @type {(method: string, path: string, body?: object, options?: Options) => Promise<Answer>} */
 async function request(method, path, body, { seconds = SLOW_SECONDS, s3 } = {}) {
-  const headers = { Authorization: `Bearer ${currentToken()}`, "Content-Type": "application/json" };
+  const token = currentToken();
+  const headers = { Authorization: `Bearer ${token}`, "Content-Type": "application/json" };
   if (s3?.accessKey || s3?.secretKey) {
     if (!/^[ -~]*$/.test(s3.accessKey + s3.secretKey)) {
       const message = "The S3 credentials have a character that is not ASCII.";
@@ -47,20 +50,29 @@ async function request(method, path, body, { seconds = SLOW_SECONDS, s3 } = {}) 
       signal: AbortSignal.timeout(seconds * 1000),
     });
     const answer = response.status === 204 ? {} : await response.json();
+    if (response.headers.has("WWW-Authenticate")) noteRefused(token);
     if (!response.ok) throw new ApiError(response.status, answer.error);
     return answer;
   } catch (error) {
     if (error instanceof ApiError) throw error;
     const doubt = method === "GET" ? "" : " The change may still have been made.";
+    // A metaserver that runs is slow too while it waits for a leader.
+    const cause =
+      error.name === "TimeoutError"
+        ? "The cluster does not answer in time."
+        : `The metaserver at ${location.host} does not answer.`;
     throw new ApiError(0, {
-      message: `The metaserver at ${location.host} does not answer.${doubt}`,
+      message: cause + doubt,
       remedy: "Check the cluster with `curve health`. Get a new link with `curve dashboard`.",
     });
   }
 }
 
 const get = (path, query = {}, options = { seconds: READ_SECONDS }) =>
-  request("GET", `${path}?${new URLSearchParams(query)}`, undefined, options);
+  request("GET", `${path}?${new URLSearchParams(query)}`, undefined, options).catch((error) => {
+    error.subject = path.split("/").at(-1);
+    throw error;
+  });
 const post = (path, body, s3) => request("POST", path, body, { s3 });
 
 /** @type {(path: string, field: string) => Promise<Answer[]>} The items of all pages. */
@@ -91,25 +103,61 @@ function same(collection, field, parameter = field) {
 export const session = () => get("session");
 export const endSession = () => request("DELETE", "session", undefined, { seconds: READ_SECONDS });
 export const status = () => get("status");
-export const health = () => get("health");
+export const health = () => get("health", {}, { seconds: SLOW_SECONDS });
 export const activity = () => get("activity", { limit: BUSIEST_MAX });
 export const pools = () => all("pools", "pools");
 export const shares = () => all("shares", "shares");
 export const mirrors = () => all("mirrors", "mirrors");
 export const trash = () => all("trash", "volumes");
-export const transfers = (volume = "") => all("tasks", "transfers", { volume }, TASKS_MAX);
+export const transfers = (volume_id = 0) => all("tasks", "transfers", { volume_id }, TASKS_MAX);
 export const metaservers = async () => (await get("metaservers")).members;
 export const tasks = () => get("tasks", { limit: 1 });
 export const events = (search, kind, after) =>
   get("events", { search, kind, after, limit: EVENTS_PER_PAGE });
 
 export const volumes = (search, health, after, { sort = "id", descending = false }) =>
-  get("volumes", { search, health, sort, descending, after, limit: VOLUMES_PER_PAGE });
-export const volume = (name) => get(`volumes/${encodeURIComponent(name)}`);
-export const family = (name) => get(`${pathOf(name)}/family`, { limit: LIST_MAX });
-export const usage = (name) => get(`${pathOf(name)}/usage`);
-export const backups = (volume, { url = "", ...s3 } = {}, cursor = "") =>
-  get("backups", { volume, url, cursor }, { s3 });
+  get("volumes", {
+    search,
+    with_labels: true,
+    health,
+    sort,
+    descending,
+    after,
+    limit: VOLUMES_PER_PAGE,
+  });
+export const family = ({ name, volume_id: id }) =>
+  get(`${pathOf(name)}/family`, { id, limit: LIST_MAX });
+export const usage = ({ name, volume_id: id }) => get(`${pathOf(name)}/usage`, { id });
+export const snapshotsOf = (volume_id) => get("snapshots", { volume_id, limit: LIST_MAX });
+export const snapshotsOfDeleted = (after) =>
+  get("snapshots", { volume_deleted: true, after, limit: VOLUMES_PER_PAGE });
+
+/** @type {(name: string, id: number) => Promise<Answer | null>} Only without an id, the name counts. */
+export async function volume(name, id) {
+  if (id) return (await get("volumes", { volume_id: id })).volumes[0] ?? null;
+  return get(`volumes/${encodeURIComponent(name)}`).catch((error) => {
+    if (error.status !== 404) throw error;
+    return null;
+  });
+}
+
+/**
+ * A search of a large repository returns short pages, which this joins.
+ * @param {{volume_id?: number, search?: string, cursor?: string}} query
+ * @param {Record<string, string>} [repository]
+ * @param {AbortSignal} [outdated]
+ */
+export async function backups(query, { url = "", ...s3 } = {}, outdated = undefined) {
+  const found = [];
+  for (let { cursor = "" } = query; ; ) {
+    const limit = BACKUPS_PER_PAGE - found.length;
+    const page = await get("backups", { ...query, url, cursor, limit }, { s3 });
+    found.push(...page.backups);
+    cursor = page.next_cursor;
+    if (!cursor || found.length === BACKUPS_PER_PAGE || outdated?.aborted)
+      return { ...page, backups: found };
+  }
+}
 
 /** @type {(volumeIds: number[]) => Promise<Map<number, Answer>>} */
 export async function conditionsOf(volumeIds) {

@@ -3,25 +3,16 @@
 
 import { Actions } from "./actions.js";
 import * as api from "./api.js";
-import { BackupsView } from "./backups/view.js";
-import { Events } from "./events/view.js";
 import { clock } from "./format.js";
 import { html, render, useLayoutEffect, useRef } from "./libraries.js";
-import { Mirrors } from "./mirrors/view.js";
 import { Findings, Verdict } from "./overview/health.js";
 import { Overview } from "./overview/view.js";
-import { usePoll } from "./poll.js";
-import { Pools } from "./pools/view.js";
-import { Protection } from "./protection/view.js";
+import { ONCE, useFailures, usePoll } from "./poll.js";
 import { useHistory } from "./rates.js";
 import { useRoute } from "./route.js";
-import { currentToken, signOut, signOutFailure } from "./session.js";
-import { Shares } from "./shares/view.js";
-import { Tasks } from "./tasks/view.js";
+import { signOut, signOutFailure, useToken } from "./session.js";
 import { ThemeChoice } from "./theme.js";
-import { Topology } from "./topology/view.js";
-import { Trash } from "./trash/view.js";
-import { Volumes } from "./volumes/view.js";
+import { Failures } from "./widgets/failures.js";
 import { Problem } from "./widgets/indicators.js";
 import { Card } from "./widgets/layout.js";
 
@@ -35,22 +26,38 @@ import { Card } from "./widgets/layout.js";
  * @property {URLSearchParams} query
  */
 
+const VERDICT_AGE_MS_MAX = 15_000;
+const LOGO = import.meta.resolve("./logo.svg");
 const VIEWS = [
-  { path: "overview", title: "Overview", View: Overview },
-  { path: "volumes", title: "Volumes", View: Volumes },
-  { path: "shares", title: "Shares", View: Shares },
-  { path: "protection", title: "Protection", View: Protection },
-  { path: "backups", title: "Backups", View: BackupsView },
-  { path: "mirrors", title: "Mirrors", View: Mirrors },
-  { path: "trash", title: "Trash", View: Trash },
-  { path: "pools", title: "Pools", View: Pools },
-  { path: "topology", title: "Topology", View: Topology },
-  { path: "tasks", title: "Tasks", View: Tasks },
-  { path: "events", title: "Events", View: Events, needs: "list_events" },
+  { path: "overview", title: "Overview" },
+  { path: "volumes", title: "Volumes" },
+  { path: "shares", title: "Shares" },
+  { path: "protection", title: "Protection" },
+  { path: "backups", title: "Backups" },
+  { path: "mirrors", title: "Mirrors" },
+  { path: "trash", title: "Trash" },
+  { path: "pools", title: "Pools" },
+  { path: "topology", title: "Topology" },
+  { path: "tasks", title: "Tasks" },
+  { path: "events", title: "Events", needs: "list_events" },
 ];
 
+const RELOAD_PAUSE_MS = 2000;
+
+/** A browser never fetches a module again that it has failed to get, so only a reload retries. */
+async function loadViews() {
+  try {
+    return await import("./views.js");
+  } catch (error) {
+    if (!(error instanceof TypeError)) throw error;
+    await new Promise((resume) => setTimeout(resume, RELOAD_PAUSE_MS));
+    await api.status(); // While this fails, the page stays.
+    location.reload();
+  }
+}
+
 function App() {
-  const token = currentToken();
+  const token = useToken();
   const route = useRoute();
   if (!token) return html`<${SignIn} reason=${signOutFailure()} />`;
   return html`<${Dashboard} key=${token} ...${route} />`;
@@ -59,13 +66,17 @@ function App() {
 /** @param {{view: string, query: URLSearchParams}} props */
 function Dashboard({ view, query }) {
   const status = usePoll(api.status);
-  const signedIn = usePoll(api.session, [Boolean(status.error)], { once: true });
-  const session = signedIn.data;
+  const session = usePoll(api.session, [], ONCE).data;
+  const failures = useFailures();
   const health = usePoll(api.health);
   const activity = usePoll(api.activity);
   const samples = useHistory(activity.atMs, activity.data?.total);
   const views = VIEWS.filter(({ needs }) => !needs || session?.allowed.includes(needs));
   const shown = views.find(({ path }) => path === view) ?? views[0];
+  const isOverview = shown.path === "overview";
+  const isDue = !isOverview || Boolean(status.data && session);
+  const others = usePoll(async () => isDue && loadViews(), [isDue], ONCE).data;
+  const View = isOverview ? Overview : others?.[shown.path];
   const title = query.get("name") || shown.title;
   const main = useRef();
   useLayoutEffect(() => {
@@ -76,25 +87,29 @@ function Dashboard({ view, query }) {
   }, [title]);
 
   if (status.error?.status === 401) return html`<${SignIn} reason=${status.error.message} />`;
-  const report = health.error ? undefined : health.data;
+  // Health may take long, so the status is the first to show that a good verdict is old.
+  const isOld = status.error && Date.now() - health.atMs > VERDICT_AGE_MS_MAX;
+  const report =
+    health.error || (isOld && health.data.health !== "ERROR") ? undefined : health.data;
   // Health answers also without a quorum, when the views have nothing current to show.
-  const isCurrent = status.data && !status.error;
-  const failed = [status, health, activity, signedIn].find(({ error }) => error);
+  const isCurrent = status.data && session && !status.error && !health.error;
+  const findings = html`
+    <${Card} title="Findings" aside=${!report && `As of ${clock(health.atMs)}`}>
+      <${Findings} report=${health.data} />
+    <//>`;
   const content = html`
     <${Actions} session=${session}>
-      <${shown.View} status=${status.data} health=${isCurrent ? report : undefined}
+      <${View} status=${status.data} health=${isCurrent ? report : undefined}
           activity=${activity.data} samples=${samples} query=${query}
           pools=${session?.pool ? [session.pool] : status.data?.pools} />
     <//>`;
   return html`
     <${TopBar} views=${views} shown=${shown.path} session=${session} report=${report} />
     <main class="stack" tabindex="-1" ref=${main}>
-      <${Problem} error=${failed?.error}>
-        The page keeps trying. ${failed?.atMs && `The last answer came at ${clock(failed.atMs)}.`}
-      <//>
-      ${!isCurrent && report?.findings.length > 0 && html`<${Card} title="Findings"><${Findings} report=${report} /><//>`}
+      <${Failures} failures=${failures} />
+      ${!isCurrent && health.data?.findings.length > 0 && findings}
       <div class="stack ${status.error ? "stale" : ""}">
-        ${status.data && session ? content : html`<p class="empty">Waiting for the cluster…</p>`}
+        ${status.data && session && View ? content : html`<p class="empty">${status.data && session ? "Loading…" : "Waiting for the cluster…"}</p>`}
       </div>
     </main>`;
 }
@@ -106,7 +121,7 @@ function TopBar({ views, shown, session, report }) {
   const signedIn = session && html`<${SignedIn} ...${session} />`;
   return html`
     <header class="top">
-      <div class="row"><img src="assets/logo.svg" alt="" width="26" /><strong>Curve</strong></div>
+      <div class="row"><img src=${LOGO} alt="" width="26" /><strong>Curve</strong></div>
       <nav aria-label="Views">${views.map(link)}</nav>
       <div class="row">
         <span aria-live="polite"><${Verdict} report=${report} /></span>
@@ -132,7 +147,7 @@ function SignedIn({ user, key_name, role, pool }) {
 function SignIn({ reason }) {
   return html`
     <main class="card sign-in">
-      <img src="assets/logo.svg" alt="" width="40" />
+      <img src=${LOGO} alt="" width="40" />
       <h1>Sign in to Curve</h1>
       <${Problem} error=${reason && { message: reason }} />
       <p>Run <code>curve dashboard</code> and open the link that it prints.</p>

@@ -1,5 +1,6 @@
 // The URL's fragment says what the page shows, so that links, reloads and the back button work:
-// `#/VIEW` for each view of app.js, `#/volumes?search=TEXT` and `#/volumes?name=NAME`.
+// `#/VIEW` for each view of app.js, `#/volumes?search=TEXT` and `#/volumes?name=NAME&id=ID`.
+// A list's order and page are kept with the entry of the browser's history.
 
 import { useLayoutEffect, useState } from "./libraries.js";
 
@@ -14,8 +15,28 @@ export function useRoute() {
   return { view, query: new URLSearchParams(query) };
 }
 
-/** @param {string} name */
-export const volumeLink = (name) => `#/volumes?${new URLSearchParams({ name })}`;
+/** Changes the present entry of the history, and keeps its state. @param {string} link */
+export function replaceLink(link) {
+  history.replaceState(history.state, "", link);
+  dispatchEvent(new HashChangeEvent("hashchange"));
+}
+
+/**
+ * Like `useState`, but Back and a reload bring the value back. It begins as an empty object.
+ * @param {string} key Unique in its view.
+ */
+export function useKept(key) {
+  const [, setChange] = useState(null);
+  function keep(value) {
+    history.replaceState({ ...history.state, [key]: value }, "");
+    setChange({});
+  }
+  return [history.state?.[key] ?? {}, keep];
+}
+
+/** @param {{name: string, volume_id?: number, id?: number}} volume The id decides what is shown. */
+export const volumeLink = ({ name, volume_id, id = volume_id }) =>
+  `#/volumes?${new URLSearchParams({ name, id })}`;
 
 /** @type {(view: string, filters: Record<string, string>) => string} Empty filters are left out. */
 export const listLink = (view, filters) =>

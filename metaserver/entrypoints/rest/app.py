@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from functools import cache
-from pathlib import Path
 from typing import Any
 
 from fastapi import FastAPI, Request, Response
 from fastapi.exceptions import RequestValidationError
 from starlette.exceptions import HTTPException
 from starlette.responses import JSONResponse
-from starlette.staticfiles import StaticFiles
 from starlette.types import ASGIApp
 
 from curve_py.errors import CurveError
@@ -20,9 +18,8 @@ from metaserver.api.rest.backend import Backend
 from metaserver.api.rest.errors import Failure, handle_error
 from metaserver.api.rest.routers import CHECKS
 from metaserver.domain.command import feature_modules
+from metaserver.entrypoints.rest.files import DashboardFiles
 from metaserver.entrypoints.rest.guard import Guard
-
-_DASHBOARD = Path(__file__).parents[1] / "dashboard"
 
 
 def build_app(backend: Backend) -> ASGIApp:
@@ -34,19 +31,14 @@ def build_app(backend: Backend) -> ASGIApp:
     for module in feature_modules("rest"):
         assert module.router.dependencies == CHECKS, "a router must come from api_router"
         app.router.routes += module.router.routes
-    files, describing = StaticFiles(directory=_DASHBOARD, check_dir=False), asyncio.Lock()
-
-    async def index(request: Request) -> Response:
-        return await files.get_response("index.html", request.scope)
+    describing = asyncio.Lock()
 
     async def describe(_: Request) -> Response:
         async with describing:
             return JSONResponse(await asyncio.to_thread(openapi_document))
 
     app.add_route("/openapi.json", describe)
-    app.add_route("/", index)
-    app.mount("/assets", files)
-    return Guard(app, backend)
+    return Guard(DashboardFiles(app), backend)
 
 
 @cache

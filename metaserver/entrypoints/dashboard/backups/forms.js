@@ -22,7 +22,7 @@ export const open = (onOpen) => ({
   fields: html`<${Field} label="Repository" name="url" placeholder=${URL_HINT} />${s3Fields()}`,
   verb: "Open",
   async submit(repository) {
-    await api.backups("", repository);
+    await api.backups({}, repository);
     onOpen(repository);
     return `Opened ${repository.url}.`;
   },
@@ -50,8 +50,8 @@ export const restore = (backup, repository) => ({
   fields: html`<${Field} label="Name of the new volume" name="name" />`,
   verb: "Restore",
   async submit({ name }) {
-    await api.restore(exactName(backup), backup.url, name, repository);
-    location.assign(volumeLink(name));
+    const created = await api.restore(exactName(backup), backup.url, name, repository);
+    location.assign(volumeLink(created));
     return `Restored ${backup.name} as ${name}.`;
   },
 });

@@ -1,5 +1,5 @@
 // The backups of one volume or of all, and those that are still being written. Listing a repository
-// costs S3 requests, so it happens only at first, when a backup ends, and after a click.
+// costs S3 requests, so it happens only at first, when a backup ends, after a click, and after a failure.
 
 import { Action } from "../actions.js";
 import * as api from "../api.js";
@@ -15,9 +15,14 @@ import {
   Table,
   textColumn,
 } from "../widgets/layout.js";
+import { useCursors } from "../widgets/pager.js";
 import * as forms from "./forms.js";
 
 const TASKS_MAX = 5;
+const UNTIL_READ = {
+  until: ({ repositories }) => !repositories.some(({ error }) => error?.kind === "unavailable"),
+  intervalMs: 10_000,
+};
 const TONES = { complete: "ok", incomplete: "warn", damaged: "error" };
 
 const COLUMNS = [
@@ -32,11 +37,12 @@ const COLUMNS = [
   sizeColumn("Stored", "stored_bytes"),
 ];
 
-/** @param {{name?: string, repository?: Record<string, string>, children?: unknown}} props */
-export function Backups({ name = "", repository, children }) {
-  const transfers = usePoll(() => api.transfers(name), [name]).data ?? [];
+/** @param {{volume?: api.Answer, search?: string, repository?: Record<string, string>, children?: unknown}} props */
+export function Backups({ volume, search = "", repository, children }) {
+  const { volume_id = 0 } = volume ?? {};
+  const transfers = usePoll(() => api.transfers(volume_id), [volume_id]).data ?? [];
   const tasks = transfers.filter(
-    (task) => task.kind === "backup" && task.name.startsWith(name && `${name}@`),
+    ({ kind, name }) => kind === "backup" && name.toLowerCase().includes(search.toLowerCase()),
   );
   const restore = (backup) =>
     html`<${Action} of=${backup.name} form=${forms.restore(backup, repository)}>Restore<//>`;
@@ -48,31 +54,32 @@ export function Backups({ name = "", repository, children }) {
   const endedAtMs =
     open.length > TASKS_MAX ? 0 : Math.max(0, ...tasks.map((task) => task.ended_at_ms));
   const [click, setClick] = useState(null);
-  // `cursors` has the API's `cursor` of each page up to the one shown. A new name starts over.
-  const [paging, setPaging] = useState({});
-  const cursors = paging.name === name ? paging.cursors : [""];
-  const cursor = cursors.at(-1);
-  const load = async () => ({ ...(await api.backups(name, repository, cursor)), name, cursor });
-  const { data, error } = usePoll(load, [endedAtMs, click, name, cursor], { once: true });
-  const following = data?.name === name && data.cursor === cursor && data.next_cursor;
-  const turnTo = (cursors) => () => setPaging({ name, cursors });
-  const pages = html`
-    <nav class="row" aria-label="Pages of backups">
-      <button disabled=${!cursor} onClick=${turnTo(cursors.slice(0, -1))}>Previous</button>
-      <button disabled=${!following} onClick=${turnTo([...cursors, following])}>Next</button>
-    </nav>`;
+  const {
+    question,
+    cursor,
+    buttons: turning,
+  } = useCursors("backups", [volume_id, search, repository?.url], "");
+  async function load(outdated) {
+    const page = await api.backups({ volume_id, search, cursor }, repository, outdated);
+    const which = volume ? " of this volume" : search && ` that matches "${search}"`;
+    return { ...page, question, cursor, which };
+  }
+  const { data } = usePoll(load, [endedAtMs, click, question, cursor], UNTIL_READ);
+  const following = data?.question === question && data.cursor === cursor && data.next_cursor;
+  const pages = html`<nav class="row" aria-label="Pages of backups">${turning(following)}</nav>`;
 
+  const isPartial = data?.repositories.some(({ error }) => error);
   const rows = data?.backups.map((backup) => ({ ...backup, id: backup.url + backup.backup_id }));
   const table = html`
     <${Table} columns=${[...COLUMNS, actionColumn(buttons)]} rows=${rows} id="id"
-        empty="${repository ? "It has" : "The repositories that the cluster knows have"} no backup${name && ` of ${name}`}." />`;
+        empty="${repository ? "It has" : `The repositories that the cluster ${isPartial ? "can read" : "knows"} have`} no backup${data?.which}." />`;
   return html`
     <${Card} title="Backups" aside=${html`<button class="small" onClick=${setClick}>Refresh</button>`}>
       ${children}
       ${open.slice(0, TASKS_MAX).map(unfinished)}
       ${open.length > TASKS_MAX && html`<a href="#/tasks">${open.length} backups are unfinished.</a>`}
       ${data?.repositories.map((searched) => html`<${Problem} error=${searched.error} />`)}
-      ${error ? html`<${Problem} error=${error} />` : table}
+      ${table}
       ${(cursor || data?.next_cursor) && pages}
     <//>`;
 }

@@ -1,7 +1,7 @@
 // The schedules of one volume.
 
 import { Action } from "../actions.js";
-import { interval } from "../format.js";
+import { date, interval } from "../format.js";
 import { html } from "../libraries.js";
 import { listLink } from "../route.js";
 import { State } from "../widgets/indicators.js";
@@ -17,7 +17,14 @@ const COLUMNS = [
         : `Every ${interval(every_seconds)}`,
   },
   countColumn("Keeps", "keep"),
-  dateColumn("Next", "next_at_ms"),
+  {
+    ...dateColumn("Next", "next_at_ms"),
+    cell: ({ next_at_ms, policy, backup }) =>
+      next_at_ms
+        ? date(next_at_ms)
+        : policy &&
+          html`<${State} tone="warn" state="paused" why=${backup?.paused && "Its key was revoked."} />`,
+  },
   {
     title: "Backups",
     kind: "name",

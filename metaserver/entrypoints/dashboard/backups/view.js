@@ -12,7 +12,7 @@ import { Backups } from "./list.js";
 export function BackupsView({ pools, query }) {
   // Its credentials stay in this page's memory, until the user leaves the view.
   const [opened, setOpened] = useState();
-  const { repository: url = "", volume = "" } = Object.fromEntries(query);
+  const { repository: url = "", search = "" } = Object.fromEntries(query);
   function onOpen(repository) {
     setOpened(repository);
     location.assign(listLink("backups", { repository: repository.url }));
@@ -26,8 +26,8 @@ export function BackupsView({ pools, query }) {
       <${Action} form=${forms.open(onOpen)}>Open a repository<//>
     </header>
     ${!repository && html`<${Repositories} pools=${pools} />`}
-    <${Backups} key=${repository?.url} name=${volume} repository=${repository}>
-      <${Search} search=${volume} linkOf=${(volume) => listLink("backups", { repository: url, volume })}
-          label="Backups of a volume" hint="The whole name of a volume" />
+    <${Backups} key=${repository?.url} search=${search} repository=${repository}>
+      <${Search} search=${search} linkOf=${(search) => listLink("backups", { repository: url, search })}
+          label="Search backups" hint="Search by volume or snapshot" />
     <//>`;
 }

@@ -2,11 +2,12 @@
 
 import * as api from "../api.js";
 import { moment } from "../format.js";
-import { html, useState } from "../libraries.js";
+import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
-import { eventsLink } from "../route.js";
-import { Badge, Problem } from "../widgets/indicators.js";
+import { eventsLink, replaceLink } from "../route.js";
+import { Badge } from "../widgets/indicators.js";
 import { Table } from "../widgets/layout.js";
+import { useCursors } from "../widgets/pager.js";
 import { Search } from "../widgets/search.js";
 
 const KINDS = { "": "All kinds", change: "Changes", refusal: "Refusals", decision: "Decisions" };
@@ -33,20 +34,12 @@ const COLUMNS = [
 /** @param {import("../app.js").ViewProps} props */
 export function Events({ query }) {
   const [search, kind] = [query.get("search") ?? "", query.get("kind") ?? ""];
-  const filter = eventsLink(search, kind);
-  // `cursors` has the API's `after` of each page up to the one shown. A new filter starts over.
-  const [paging, setPaging] = useState({});
-  const cursors = paging.filter === filter ? paging.cursors : [0];
-  const after = cursors.at(-1);
-  const { data: page, error } = usePoll(() => api.events(search, kind, after), [filter, after]);
-
-  const newer = () => setPaging({ filter, cursors: cursors.slice(0, -1) });
-  const older = () => setPaging({ filter, cursors: [...cursors, page.next] });
-  const choose = ({ target }) => location.replace(eventsLink(search, target.value));
+  const { question, cursor: after, buttons } = useCursors("events", [search, kind], 0);
+  const { data: page } = usePoll(() => api.events(search, kind, after), [question, after]);
+  const choose = ({ target }) => replaceLink(eventsLink(search, target.value));
   const option = ([value, title]) => html`<option value=${value}>${title}</option>`;
   return html`
     <header><h1>Events</h1></header>
-    <${Problem} error=${error} />
     <div class="card">
       <header>
         <${Search} search=${search} linkOf=${(text) => eventsLink(text, kind)}
@@ -55,8 +48,7 @@ export function Events({ query }) {
           <select aria-label="Kind" value=${kind} onChange=${choose}>
             ${Object.entries(KINDS).map(option)}
           </select>
-          <button disabled=${!after} onClick=${newer}>Newer</button>
-          <button disabled=${!page?.next || page.next === after} onClick=${older}>Older</button>
+          ${buttons(page?.next !== after && page?.next, ["Newer", "Older"])}
         </nav>
       </header>
       <${Table} columns=${COLUMNS} rows=${page?.events} id="event_id" empty="No event matches." />

@@ -126,5 +126,5 @@ const COLUMNS = [
 ];
 
 export const Mirrors = () => html`
-  <${Listing} title="Mirrors" load=${api.mirrors} columns=${COLUMNS} id="name"
+  <${Listing} title="Mirrors" load=${api.mirrors} columns=${COLUMNS} id="mirror_id"
       empty=${html`There are no mirrors. <code>curve mirror enable</code> creates one.`} />`;

@@ -2,17 +2,15 @@
 
 import { percent, size } from "../format.js";
 import { html } from "../libraries.js";
-import { Badge, Fill } from "../widgets/indicators.js";
+import { Fill } from "../widgets/indicators.js";
 import { Card, countColumn, nameColumn, Table } from "../widgets/layout.js";
+import { poolStateColumn } from "./pool_state.js";
 
 /** @typedef {import("../api.js").Answer} Answer */
 
-const POOL_COLUMNS = [
+const poolColumns = (status) => [
   nameColumn("Pool", "name"),
-  {
-    title: "State",
-    cell: ({ state }) => html`<${Badge} tone=${state === "ready" ? "ok" : "warn"}>${state}<//>`,
-  },
+  poolStateColumn(status),
   countColumn("Replicas", "replica_count"),
   countColumn("Copysets", "copyset_count"),
   countColumn("Volumes", "volume_count"),
@@ -35,10 +33,10 @@ export function Capacity({ status }) {
     <//>`;
 }
 
-/** @param {{pools?: Answer[]}} props */
-export function Pools({ pools }) {
+/** @param {{pools?: Answer[], status: Answer}} props */
+export function Pools({ pools, status }) {
   return html`
     <${Card} title="Pools">
-      <${Table} columns=${POOL_COLUMNS} rows=${pools} id="pool_id" empty="There is no pool yet." />
+      <${Table} columns=${poolColumns(status)} rows=${pools} id="pool_id" empty="There is no pool yet." />
     <//>`;
 }

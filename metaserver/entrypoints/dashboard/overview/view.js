@@ -14,7 +14,9 @@ const BUSIEST_COLUMNS = [
     title: "Volume",
     kind: "name",
     value: ({ name }) => name,
-    cell: ({ name }) => html`<a href=${volumeLink(name.split("@")[0])}>${name}</a>`,
+    // The id of a snapshot is not that of its volume, whose name may have passed to another one.
+    cell: (each) =>
+      each.name.includes("@") ? each.name : html`<a href=${volumeLink(each)}>${each.name}</a>`,
   },
   ...ioColumns((volume) => volume.rates),
 ];
@@ -34,6 +36,6 @@ export function Overview({ status, health, activity, samples }) {
         <${Table} columns=${BUSIEST_COLUMNS} rows=${activity?.volumes} id="volume_id"
             empty="No volume has any I/O at present." />
       <//>
-      <${Pools} pools=${pools} />
+      <${Pools} pools=${pools} status=${status} />
     </div>`;
 }

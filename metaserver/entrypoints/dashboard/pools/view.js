@@ -4,8 +4,9 @@ import { Action } from "../actions.js";
 import * as api from "../api.js";
 import { interval, percent, size } from "../format.js";
 import { html } from "../libraries.js";
+import { poolStateColumn } from "../overview/pool_state.js";
 import { Field, Optional, Select } from "../widgets/dialog.js";
-import { Fill, State } from "../widgets/indicators.js";
+import { Fill } from "../widgets/indicators.js";
 import {
   actionColumn,
   countColumn,
@@ -101,16 +102,12 @@ function fillColumn(chunkservers) {
   };
 }
 
-const columnsWith = (chunkservers) => [
+const columnsWith = (status) => [
   nameColumn("Name", "name"),
-  {
-    ...textColumn("State", "state"),
-    cell: ({ state, placement_warning: why }) =>
-      html`<${State} tone=${state === "ready" && !why ? "ok" : "warn"} state=${state} why=${why} />`,
-  },
+  poolStateColumn(status),
   countColumn("Replicas", "replica_count"),
   countColumn("Volumes", "volume_count"),
-  fillColumn(chunkservers),
+  fillColumn(status.chunkservers),
   sizeColumn("Provisioned", "provisioned_bytes"),
   { ...sizeColumn("Quota", "quota_bytes"), cell: (pool) => limitsOf(pool).quota },
   { ...countColumn("Trash time", "trash_seconds"), cell: (pool) => limitsOf(pool).trash_time },
@@ -124,7 +121,7 @@ const columnsWith = (chunkservers) => [
 
 /** @param {import("../app.js").ViewProps} props */
 export const Pools = ({ status }) => html`
-  <${Listing} title="Pools" load=${api.pools} columns=${columnsWith(status.chunkservers)}
+  <${Listing} title="Pools" load=${api.pools} columns=${columnsWith(status)}
       id="pool_id" empty="There is no pool yet.">
     <${Action} primary form=${create()}>Create pool<//>
   <//>`;

@@ -6,7 +6,7 @@ import { counted, date, interval } from "../format.js";
 import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
 import { listLink } from "../route.js";
-import { Problem, State } from "../widgets/indicators.js";
+import { State } from "../widgets/indicators.js";
 import { actionColumn, Card, nameColumn, Table } from "../widgets/layout.js";
 import * as forms from "./forms.js";
 
@@ -76,10 +76,9 @@ const COLUMNS = [
 ];
 
 export function Policies() {
-  const { data, error } = usePoll(api.policies, [], SLOWLY);
+  const { data } = usePoll(api.policies, [], SLOWLY);
   return html`
     <${Card} title="Policies" aside=${html`<${Action} primary form=${forms.policy()}>Create policy<//>`}>
-      <${Problem} error=${error} />
       <${Table} columns=${COLUMNS} rows=${data} id="name"
           empty="There is no policy. A policy takes recurring snapshots and backups of many volumes." />
     <//>`;

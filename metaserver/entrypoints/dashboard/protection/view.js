@@ -4,9 +4,9 @@
 import * as api from "../api.js";
 import { count, duration, moment } from "../format.js";
 import { html } from "../libraries.js";
-import { listLink, volumeLink } from "../route.js";
+import { listLink, replaceLink, volumeLink } from "../route.js";
 import { useSelection } from "../volumes/selection.js";
-import { Problem, State } from "../widgets/indicators.js";
+import { State } from "../widgets/indicators.js";
 import { Card, Table } from "../widgets/layout.js";
 import { usePages } from "../widgets/pager.js";
 import { Search } from "../widgets/search.js";
@@ -42,7 +42,7 @@ function columnsAt(nowMs) {
     {
       title: "Name",
       kind: "name",
-      cell: ({ name }) => html`<a href=${volumeLink(name)}>${name}</a>`,
+      cell: (each) => html`<a href=${volumeLink(each)}>${each.name}</a>`,
     },
     { title: "Claim", kind: "name", cell: ({ claim }) => claim },
     {
@@ -71,7 +71,7 @@ export function Protection({ query }) {
   const { page, error, pager } = usePages(load, [search, state, policy], SLOWLY);
   const selection = useSelection(page?.volumes);
   const toggle = (text, isOn, change) => html`
-    <button class="small" aria-pressed=${isOn} onClick=${() => location.replace(linkWith(change))}>${text}</button>`;
+    <button class="small" aria-pressed=${isOn} onClick=${() => replaceLink(linkWith(change))}>${text}</button>`;
   const stateToggle = (each) =>
     toggle(`${count(page.counts[each] ?? 0)} ${wordsOf(each)}`, each === state, {
       state: each === state ? "" : each,
@@ -85,7 +85,6 @@ export function Protection({ query }) {
         ${page && Object.keys(TONES).map(stateToggle)}
         ${policy && toggle(`Policy ${policy} ×`, true, { policy: "" })}
       </div>
-      <${Problem} error=${error} />
       <div class=${error ? "stale" : ""}>
         <${Table} columns=${[...selection.columns, ...columnsAt(page?.now_ms)]} rows=${page?.volumes} id="volume_id"
             empty=${search || state || policy ? "No volume matches." : "There are no volumes here."} />

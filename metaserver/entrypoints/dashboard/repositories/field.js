@@ -2,7 +2,7 @@
 
 import * as api from "../api.js";
 import { html, useState } from "../libraries.js";
-import { usePoll } from "../poll.js";
+import { ONCE, usePoll } from "../poll.js";
 import { Field, Optional, Select } from "../widgets/dialog.js";
 
 export const URL_HINT = "s3://BUCKET/PREFIX or file:///DIRECTORY";
@@ -27,7 +27,7 @@ export const usualRepository = ({ schedules }) =>
  * @param {unknown} [props.children] Fields that matter only with a repository.
  */
 export function RepositoryField({ initial, none, namedOnly, children }) {
-  const { data, error } = usePoll(api.repositories, [], { once: true });
+  const { data, error } = usePoll(api.repositories, [], ONCE);
   const [chosen, choose] = useState(initial);
   // A required choice without options keeps the form from being sent before the list has come.
   if (!data && !error && initial === undefined)

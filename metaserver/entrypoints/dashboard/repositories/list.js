@@ -6,7 +6,6 @@ import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
 import { listLink } from "../route.js";
 import { Choice, Field, Optional, Select } from "../widgets/dialog.js";
-import { Problem } from "../widgets/indicators.js";
 import { actionColumn, Card, nameColumn, Table } from "../widgets/layout.js";
 import { s3Fields, URL_HINT } from "./field.js";
 
@@ -103,10 +102,9 @@ const COLUMNS = [
 
 /** @param {{pools: string[]}} props */
 export function Repositories({ pools }) {
-  const { data, error } = usePoll(api.repositories);
+  const { data } = usePoll(api.repositories);
   return html`
     <${Card} title="Repositories" aside=${html`<${Action} primary form=${create(pools)}>Add repository<//>`}>
-      <${Problem} error=${error} />
       <${Table} columns=${COLUMNS} rows=${data} id="name"
           empty="There is no named repository. A repository is the S3 bucket or the directory that holds backups." />
     <//>`;

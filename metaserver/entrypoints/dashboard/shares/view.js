@@ -78,7 +78,7 @@ const access = ({ name, volume_id, allowed_networks: before }) => ({
 const remove = ({ name, volume_id, pool, labels }) => ({
   needs: "delete_share",
   title: `Delete ${name}`,
-  explanation: html`<${Consequence} pool=${pool} />`,
+  explanation: html`<${Consequence} pool=${pool} volumeId=${volume_id} />`,
   fields: claimWarning(labels["kubernetes.claim"]),
   confirmation: name,
   verb: "Delete",
@@ -91,7 +91,7 @@ const remove = ({ name, volume_id, pool, labels }) => ({
 const COLUMNS = [
   {
     ...nameColumn("Name", "name"),
-    cell: ({ name }) => html`<a href=${volumeLink(name)}>${name}</a>`,
+    cell: (each) => html`<a href=${volumeLink(each)}>${each.name}</a>`,
   },
   {
     title: "State",

@@ -3,7 +3,7 @@
 import * as api from "../api.js";
 import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
-import { Badge, Problem } from "../widgets/indicators.js";
+import { Badge } from "../widgets/indicators.js";
 import { Card, Table, textColumn } from "../widgets/layout.js";
 
 const COLUMNS = [
@@ -19,10 +19,9 @@ const COLUMNS = [
 ];
 
 export function Metaservers() {
-  const { data, error } = usePoll(api.metaservers);
+  const { data } = usePoll(api.metaservers);
   return html`
     <${Card} title="Metaservers">
-      <${Problem} error=${error} />
       <${Table} columns=${COLUMNS} rows=${data} id="node_id" empty="There is none." />
     <//>`;
 }

@@ -4,7 +4,7 @@ import * as api from "../api.js";
 import { count, counted, duration, size, throughput } from "../format.js";
 import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
-import { Problem, Remedy } from "../widgets/indicators.js";
+import { Remedy } from "../widgets/indicators.js";
 import { Card, Table, textColumn } from "../widgets/layout.js";
 
 const STEPS = {
@@ -48,7 +48,7 @@ export function Recovery({ status }) {
 
 /** @param {api.Answer} recovery */
 function Moves(recovery) {
-  const { data, error } = usePoll(api.tasks);
+  const { data } = usePoll(api.tasks);
   const { running, queued, left_bytes, bytes_per_second, seconds_left } =
     data?.progress ?? recovery;
   return html`
@@ -59,7 +59,6 @@ function Moves(recovery) {
       <div><dt>Rate</dt><dd>${throughput(bytes_per_second)}</dd></div>
       <div><dt>Time left</dt><dd>${seconds_left === null ? "–" : duration(seconds_left)}</dd></div>
     </dl>
-    <${Problem} error=${error} />
     <div class="moves">
       <${Table} columns=${COLUMNS} rows=${data?.running} id="task_id" empty="No move is running." />
     </div>`;

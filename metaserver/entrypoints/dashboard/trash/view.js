@@ -1,11 +1,13 @@
-// The view Trash: deleted volumes that can still be restored.
+// The view Trash: deleted volumes that can still be restored, and the snapshots of deleted volumes.
 
 import { Action } from "../actions.js";
 import * as api from "../api.js";
 import { html } from "../libraries.js";
+import { FateOfData } from "../volumes/forms.js";
 import { Field } from "../widgets/dialog.js";
 import { actionColumn, dateColumn, nameColumn, sizeColumn, textColumn } from "../widgets/layout.js";
 import { Listing } from "../widgets/listing.js";
+import { LeftSnapshots } from "./snapshots.js";
 
 /** @typedef {import("../widgets/dialog.js").Form} Form */
 
@@ -23,7 +25,7 @@ const restore = ({ volume_id, name }) => ({
 const purge = ({ volume_id, name }) => ({
   needs: "purge_volume",
   title: `Purge ${name}`,
-  explanation: "This deletes the volume's data and cannot be undone.",
+  explanation: html`<${FateOfData} volumeId=${volume_id} /> Its clones stay.`,
   confirmation: name,
   verb: "Purge",
   async submit() {
@@ -48,4 +50,5 @@ const COLUMNS = [
 
 export const Trash = () => html`
   <${Listing} title="Trash" load=${api.trash} columns=${COLUMNS} id="volume_id"
-      empty="The trash is empty. A pool keeps deleted volumes if it has a trash time." />`;
+      empty="The trash is empty. A pool keeps deleted volumes if it has a trash time." />
+  <${LeftSnapshots} />`;

@@ -78,11 +78,21 @@ export const snapshot = (volumes, onDone) => ({
 
 /** @type {BulkForm} */
 export function backUp(volumes, onDone) {
-  const taken = new Map(); // A second attempt, with another repository, uses the same snapshot.
+  const left = new Map(); // A second attempt uses a snapshot that the first could not take back.
   async function act(volume, { snapshot, url, ...s3 }) {
-    const name = `${volume.volume_id}@${snapshot}`;
-    if (!taken.has(name)) taken.set(name, await api.createSnapshot(volume, snapshot));
-    await api.backUp(taken.get(name), url, s3);
+    const key = `${volume.volume_id}@${snapshot}`;
+    const taken = left.get(key) ?? (await api.createSnapshot(volume, snapshot));
+    left.delete(key);
+    try {
+      await api.backUp(taken, url, s3);
+    } catch (error) {
+      // The cluster refuses this deletion if the backup has started after all.
+      await api.remove(taken).catch(() => {
+        left.set(key, taken);
+        error.message += ` The snapshot ${taken.name} may still exist.`;
+      });
+      throw error;
+    }
   }
   return {
     needs: "create_backup",

@@ -5,10 +5,11 @@ import * as api from "../api.js";
 import { Backups } from "../backups/list.js";
 import { Schedules } from "../backups/schedules.js";
 import { date, size } from "../format.js";
-import { html } from "../libraries.js";
+import { html, useLayoutEffect } from "../libraries.js";
 import { usePoll } from "../poll.js";
 import { useHistory } from "../rates.js";
-import { Problem, Remedy } from "../widgets/indicators.js";
+import { replaceLink, volumeLink } from "../route.js";
+import { Remedy } from "../widgets/indicators.js";
 import { IoPlots } from "../widgets/io.js";
 import { Card, Facts } from "../widgets/layout.js";
 import * as bulk from "./bulk.js";
@@ -17,12 +18,18 @@ import { Family } from "./family.js";
 import * as forms from "./forms.js";
 import { healthOf, stateOf, toneOf, useConditions, usedText } from "./state.js";
 
-/** @param {{name: string, status: api.Answer}} props */
-export function VolumeDetail({ name, status }) {
-  const { data: volume, error } = usePoll(() => api.volume(name));
+/** @param {{name: string, id: number, status: api.Answer}} props Without an id, it looks one up. */
+export function VolumeDetail({ name, id, status }) {
+  const { data: volume } = usePoll(() => api.volume(name, id));
+  useLayoutEffect(() => {
+    const isShown = location.hash.startsWith("#/volumes?"); // The user may just have left.
+    if (isShown && volume && (volume.name !== name || !id)) replaceLink(volumeLink(volume));
+  }, [volume?.name]);
   const condition = useConditions(volume ? [volume.volume_id] : [])?.get(volume?.volume_id);
   const heading = html`<h1><a href="#/volumes">Volumes</a> / ${name}</h1>`;
-  if (!volume?.name || error?.status === 404) return html`${heading}<${Problem} error=${error} />`;
+  const gone = html`
+    <p class="empty">This volume does not exist, or your key cannot see it. The <a href="#/trash">trash</a> lists deleted volumes and their snapshots.</p>`;
+  if (!volume || !id) return html`${heading}${volume === null && gone}`;
   const trouble = html`
     <div class="problem ${toneOf(condition)}"><${Remedy} text=${condition?.problem} /></div>`;
   return html`
@@ -38,16 +45,15 @@ export function VolumeDetail({ name, status }) {
         <${Action} form=${forms.deleteVolume(volume)}>Delete<//>
       </div>
     </header>
-    <${Problem} error=${error} />
     ${condition?.problem && trouble}
     <${VolumePlots} key=${volume.volume_id} volumeId=${volume.volume_id} />
     <div class="columns">
       <${Details} volume=${volume} condition=${condition} />
-      <${Disks} name=${name} status=${status} />
+      <${Disks} volume=${volume} status=${status} />
     </div>
     <${Schedules} volume=${volume} />
     <${Family} volume=${volume} />
-    <${Backups} name=${name} />`;
+    <${Backups} volume=${volume} />`;
 }
 
 /** @param {{volumeId: number}} props */

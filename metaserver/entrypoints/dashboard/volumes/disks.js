@@ -4,7 +4,7 @@ import * as api from "../api.js";
 import { size } from "../format.js";
 import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
-import { Badge, Problem } from "../widgets/indicators.js";
+import { Badge } from "../widgets/indicators.js";
 import { Card, Table, textColumn } from "../widgets/layout.js";
 
 const INTERVAL_MS = 10_000;
@@ -24,14 +24,13 @@ const COLUMNS = [
   },
 ];
 
-/** @param {{name: string, status: api.Answer}} props */
-export function Disks({ name, status }) {
-  const { data, error } = usePoll(() => api.usage(name), [], { intervalMs: INTERVAL_MS });
+/** @param {{volume: api.Answer, status: api.Answer}} props */
+export function Disks({ volume, status }) {
+  const { data } = usePoll(() => api.usage(volume), [volume.name], { intervalMs: INTERVAL_MS });
   const known = new Map(status.chunkservers.map((store) => [store.store_id, store]));
   const rows = data?.stores.map((store) => ({ ...known.get(store.store_id), ...store }));
   return html`
     <${Card} title="Disks">
-      <${Problem} error=${error} />
       <div class="scrolling">
         <${Table} columns=${COLUMNS} rows=${rows} id="store_id" empty="No disk holds it." />
       </div>

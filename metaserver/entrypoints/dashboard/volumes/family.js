@@ -7,13 +7,13 @@ import { date } from "../format.js";
 import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
 import { volumeLink } from "../route.js";
-import { Badge, Problem } from "../widgets/indicators.js";
+import { Badge } from "../widgets/indicators.js";
 import { Card } from "../widgets/layout.js";
 import * as forms from "./forms.js";
 
 /** @param {{volume: api.Answer}} props */
 export function Family({ volume }) {
-  const { data, error } = usePoll(() => api.family(volume.name));
+  const { data } = usePoll(() => api.family(volume), [volume.name]);
   const members = data?.members ?? [];
   const children = Map.groupBy(members, (member) => member.parent_id);
   const branch = (member) => html`
@@ -25,7 +25,6 @@ export function Family({ volume }) {
   const none = html`<p class="empty">This volume has no snapshots or clones.</p>`;
   return html`
     <${Card} title="Snapshots and clones" aside=${data?.next && `The oldest ${members.length}`}>
-      <${Problem} error=${error} />
       ${members.length === 1 ? none : tree}
     <//>`;
 }
@@ -37,7 +36,7 @@ function Member({ member, isShown, volume }) {
   if (member.kind === "volume") {
     return html`
       <div class="row">
-        ${isShown ? html`<strong>${name}</strong>` : html`<a href=${volumeLink(name)}>${name}</a>`}
+        ${isShown ? html`<strong>${name}</strong>` : html`<a href=${volumeLink(member)}>${name}</a>`}
         ${member.parent_id > 0 && html`<${Badge}>clone<//>`}
       </div>`;
   }

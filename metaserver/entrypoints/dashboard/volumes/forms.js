@@ -23,7 +23,7 @@ export const create = (pools) => ({
   verb: "Create",
   async submit({ name, size, pool }) {
     const created = await api.createVolume(name, size, pool);
-    location.assign(volumeLink(name));
+    location.assign(volumeLink(created));
     return `Created ${name} with ${format.size(created.size_bytes)}.`;
   },
 });
@@ -44,7 +44,7 @@ export const importImage = (pools) => ({
   verb: "Import",
   async submit({ name, url, size, pool, ...s3 }) {
     const created = await api.importVolume({ name, url, size: size || null, pool }, s3);
-    location.assign(volumeLink(name));
+    location.assign(volumeLink(created));
     return `Created ${name} with ${format.size(created.size_bytes)}.`;
   },
 });
@@ -75,12 +75,22 @@ export const clone = (source) => ({
   },
 });
 
-/** @param {{pool: string}} props Promises the trash only once the pool is known to have one. */
-export function Consequence({ pool }) {
+/** @param {{volumeId: number}} props Says what becomes of a volume's data when it is gone. */
+export function FateOfData({ volumeId }) {
+  const { data } = usePoll(() => api.snapshotsOf(volumeId));
+  if (!data) return "This cannot be undone. Snapshots, if it has any, keep their data.";
+  const { length } = data.snapshots;
+  if (!length) return "This deletes the volume's data and cannot be undone.";
+  const kept = `${data.next ? "over " : ""}${format.counted(length, "snapshot")}`;
+  return `This cannot be undone. Data stays in ${kept}, and takes space until you delete ${length > 1 ? "these" : "that"} in the view Trash.`;
+}
+
+/** @param {{pool: string, volumeId: number}} props Promises the trash only once the pool is known to have one. */
+export function Consequence({ pool, volumeId }) {
   const { data: pools } = usePoll(api.pools, []);
   const seconds = pools?.find(({ name }) => name === pool)?.trash_seconds;
   if (seconds === undefined) return "Unless its pool has a trash, this cannot be undone.";
-  if (!seconds) return "This deletes the volume's data and cannot be undone.";
+  if (!seconds) return html`<${FateOfData} volumeId=${volumeId} />`;
   return `The volume stays in the trash for ${format.interval(seconds)}, from where it can be restored.`;
 }
 
@@ -94,7 +104,7 @@ export const claimWarning = (claim) =>
 export const deleteVolume = ({ name, volume_id, claim, pool }) => ({
   needs: "delete_volume",
   title: `Delete ${name}`,
-  explanation: html`<${Consequence} pool=${pool} /> Its snapshots and clones stay.`,
+  explanation: html`<${Consequence} pool=${pool} volumeId=${volume_id} /> Its snapshots and clones stay.`,
   fields: claimWarning(claim),
   confirmation: name,
   verb: "Delete",

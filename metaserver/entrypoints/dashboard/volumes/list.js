@@ -2,10 +2,9 @@
 
 import { Action } from "../actions.js";
 import * as api from "../api.js";
-import { html, useState } from "../libraries.js";
+import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
-import { listLink, volumeLink } from "../route.js";
-import { Problem } from "../widgets/indicators.js";
+import { listLink, replaceLink, useKept, volumeLink } from "../route.js";
 import { ioColumns } from "../widgets/io.js";
 import { countColumn, nameColumn, sizeColumn, Table, textColumn } from "../widgets/layout.js";
 import { usePages } from "../widgets/pager.js";
@@ -16,17 +15,25 @@ import { HEALTH_WORDS, healthOf, stateOf, useConditions, usedText } from "./stat
 
 const FILTERED_INTERVAL_MS = 10_000; // With a health filter, the leader judges every volume.
 
+/** @param {api.Answer} volume The driver's labels are left to the volume's page. */
+const labelsOf = ({ labels }) =>
+  Object.entries(labels)
+    .filter(([key]) => !/^(kubernetes|csi)\./.test(key))
+    .sort()
+    .map((label) => html`<code>${label.join("=")}</code> ${" "}`);
+
 /** @param {(volume: api.Answer) => api.Answer | undefined} conditionOf */
 const columnsWith = (conditionOf) => [
   {
     title: "Name",
     kind: "name",
     sort: "name",
-    cell: ({ name }) => html`<a href=${volumeLink(name)}>${name}</a>`,
+    cell: (each) => html`<a href=${volumeLink(each)}>${each.name}</a>`,
   },
   { title: "Health", cell: (volume) => healthOf(conditionOf(volume)) },
   { title: "State", cell: (volume) => stateOf(volume, conditionOf(volume)) },
   { ...nameColumn("Claim", "claim"), sort: "claim" },
+  { title: "Labels", kind: "name", cell: labelsOf },
   { title: "Node", cell: (volume) => volume.nodes.join(", ") },
   { ...textColumn("Pool", "pool"), sort: "pool" },
   { ...sizeColumn("Size", "size_bytes"), sort: "size" },
@@ -36,12 +43,12 @@ const columnsWith = (conditionOf) => [
 
 /** @param {{search: string, health: string, pools: string[]}} props */
 export function VolumeList({ search, health, pools }) {
-  const [order, setOrder] = useState({});
+  const [order, setOrder] = useKept("order");
   const load = async (after) => ({
     ...(await api.volumes(search, health, after, order)),
     empty: emptyText(search, health),
   });
-  const { page, error, pager } = usePages(
+  const { page, pager } = usePages(
     load,
     [search, health, order],
     health ? { intervalMs: FILTERED_INTERVAL_MS } : {},
@@ -55,8 +62,7 @@ export function VolumeList({ search, health, pools }) {
     ...columnsWith((volume) => conditions?.get(volume.volume_id)),
     ...ioColumns((volume) => rates?.get(volume.volume_id)),
   ];
-  const filter = ({ target }) =>
-    location.replace(listLink("volumes", { health: target.value, search }));
+  const filter = ({ target }) => replaceLink(listLink("volumes", { health: target.value, search }));
   return html`
     <header>
       <h1>Volumes</h1>
@@ -65,12 +71,11 @@ export function VolumeList({ search, health, pools }) {
         <${Action} primary form=${forms.create(pools)}>Create volume<//>
       </div>
     </header>
-    <${Problem} error=${error} />
     <div class="card">
       <header>
         <div class="row">
           <${Search} search=${search} linkOf=${(search) => listLink("volumes", { health, search })}
-              label="Search volumes" hint="Search by name, claim or node" />
+              label="Search volumes" hint="Search by name, claim, node or label" />
           <select aria-label="Health" value=${health} onChange=${filter}>
             <option value="">Any health</option>
             ${["not healthy", ...HEALTH_WORDS].map((word) => html`<option>${word}</option>`)}
@@ -79,7 +84,7 @@ export function VolumeList({ search, health, pools }) {
         ${pager}
       </header>
       <${Table} columns=${columns} rows=${page?.volumes} id="volume_id" empty=${page?.empty}
-          onSort=${setOrder} />
+          sorting=${[order, setOrder]} />
       ${selection.bar}
     </div>`;
 }

@@ -22,11 +22,12 @@ const TONES = {
 };
 export const HEALTH_WORDS = Object.keys(TONES);
 
-/** @type {(volumeIds: number[]) => Map<number, api.Answer> | undefined} No old answer is kept. */
+/** @type {(volumeIds: number[]) => Map<number, api.Answer> | undefined} An old health is unknown. */
 export function useConditions(volumeIds) {
   const load = () => api.conditionsOf(volumeIds);
   const { data, error } = usePoll(load, [volumeIds.join()], { intervalMs: INTERVAL_MS });
-  return error ? undefined : data;
+  if (!error || !data) return data;
+  return new Map([...data].map(([id, old]) => [id, { ...old, health: "unknown" }]));
 }
 
 /** @param {api.Answer} [condition] */

@@ -7,8 +7,9 @@ import { VolumeList } from "./list.js";
 /** @param {import("../app.js").ViewProps} props */
 export function Volumes({ status, pools, query }) {
   const name = query.get("name");
-  return name
-    ? html`<${VolumeDetail} key=${name} name=${name} status=${status} />`
+  const id = Number(query.get("id")) || 0;
+  return name || id
+    ? html`<${VolumeDetail} key=${id || name} name=${name} id=${id} status=${status} />`
     : html`<${VolumeList} search=${query.get("search") ?? ""} health=${query.get("health") ?? ""}
         pools=${pools} />`;
 }

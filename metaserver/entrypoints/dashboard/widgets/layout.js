@@ -1,7 +1,8 @@
 // The containers that all views are built from: cards, tables and lists of facts.
 
 import { compareNames, count, date, size } from "../format.js";
-import { html, useState } from "../libraries.js";
+import { html } from "../libraries.js";
+import { useKept } from "../route.js";
 
 /** @param {{title: string, aside?: unknown, children: unknown}} props */
 export function Card({ title, aside, children }) {
@@ -18,7 +19,7 @@ export function Card({ title, aside, children }) {
  * @property {(row: any) => unknown} cell
  * @property {"number" | "name" | "actions" | "tick"} [kind]
  * @property {(row: any) => string | number} [value] What the table sorts by.
- * @property {string} [sort] With `onSort`: the name by which the metaserver sorts.
+ * @property {string} [sort] With `sorting`: the name by which the metaserver sorts.
  */
 /** @typedef {{title: string, descending: boolean, sort?: string}} Order */
 
@@ -48,26 +49,24 @@ export const actionColumn = (buttons) => ({
  * @param {object[]} [props.rows] Undefined until the first answer.
  * @param {string} props.id Identifies a row, so that the focus stays in it when rows move.
  * @param {unknown} props.empty Shown in place of a table without rows.
- * @param {(order: Order) => void} [props.onSort] For rows that are one page of a longer list.
+ * @param {[Order, (order: Order) => void]} [props.sorting] For rows that the metaserver sorts.
  */
-export function Table({ columns, rows, id, empty, onSort }) {
-  const [order, setOrder] = useState({});
+export function Table({ columns, rows, id, empty, sorting }) {
+  const own = useKept(`order by ${id}`);
+  const [order, setOrder] = sorting ?? own;
   if (!rows?.length) return html`<p class="empty">${rows ? empty : "Loading…"}</p>`;
   function head({ title, kind, value, sort }) {
-    if (!(onSort ? sort : value)) return html`<th scope="col" class=${kind}>${title}</th>`;
+    if (!(sorting ? sort : value)) return html`<th scope="col" class=${kind}>${title}</th>`;
     const isChosen = order.title === title;
     const next = { title, sort, descending: isChosen && !order.descending };
-    const choose = () => {
-      setOrder(next);
-      onSort?.(next);
-    };
+    const choose = () => setOrder(next);
     const direction = order.descending ? "descending" : "ascending";
     return html`
       <th scope="col" class=${kind} aria-sort=${isChosen ? direction : null}>
         <button aria-label="Sort by ${title}" onClick=${choose}>${title}</button>
       </th>`;
   }
-  const value = !onSort && columns.find(({ title }) => title === order.title)?.value;
+  const value = !sorting && columns.find(({ title }) => title === order.title)?.value;
   const sign = order.descending ? -1 : 1;
   const shown = value ? rows.toSorted((a, b) => sign * compare(value(a), value(b))) : rows;
   const cells = (row) => columns.map(({ cell, kind }) => html`<td class=${kind}>${cell(row)}</td>`);

@@ -2,7 +2,6 @@
 
 import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
-import { Problem } from "./indicators.js";
 import { Table } from "./layout.js";
 
 /**
@@ -10,9 +9,8 @@ import { Table } from "./layout.js";
  * The children are buttons. All other properties go to the table.
  */
 export function Listing({ title, load, children, ...table }) {
-  const { data, error } = usePoll(load);
+  const { data } = usePoll(load);
   return html`
     <header><h1>${title}</h1><div class="row">${children}</div></header>
-    <${Problem} error=${error} />
     <div class="card"><${Table} rows=${data} ...${table} /></div>`;
 }

@@ -1,9 +1,30 @@
-// A list of volumes that the metaserver pages. The browser holds one page at a time.
+// Lists that the metaserver pages. The browser holds one page at a time.
 
 import { VOLUMES_PER_PAGE } from "../api.js";
 import { count, counted } from "../format.js";
-import { html, useLayoutEffect, useState } from "../libraries.js";
+import { html, useLayoutEffect } from "../libraries.js";
 import { usePoll } from "../poll.js";
+import { useKept } from "../route.js";
+
+/**
+ * Remembers which page is shown. `cursors` has the API's cursor of each page up to that one.
+ * @param {string} list Unique in its view.
+ * @param {unknown[]} inputs A change of one of these starts over at the first page.
+ * @param {number | string} first The cursor of the first page.
+ */
+export function useCursors(list, inputs, first) {
+  const [kept, keep] = useKept(`page of ${list}`);
+  const question = JSON.stringify(inputs);
+  const cursors = kept.question === question ? kept.cursors : [first];
+  useLayoutEffect(() => {
+    if (kept.cursors && kept.question !== question) keep({});
+  }, [question]);
+  const turn = (cursors, asked = question) => keep({ question: asked, cursors });
+  const buttons = (next, [back, forth] = ["Previous", "Next"]) => html`
+    <button disabled=${cursors.length === 1} onClick=${() => turn(cursors.slice(0, -1))}>${back}</button>
+    <button disabled=${!next} onClick=${() => turn([...cursors, next])}>${forth}</button>`;
+  return { question, cursors, cursor: cursors.at(-1), turn, buttons };
+}
 
 /**
  * @param {(after: number) => Promise<import("../api.js").Answer>} load
@@ -11,15 +32,10 @@ import { usePoll } from "../poll.js";
  * @param {{intervalMs?: number}} [options]
  */
 export function usePages(load, inputs, options) {
-  // `cursors` has the API's `after` of each page up to the one shown.
-  const [paging, setPaging] = useState({});
-  const question = JSON.stringify(inputs);
-  const cursors = paging.question === question ? paging.cursors : [0];
-  const after = cursors.at(-1);
+  const { question, cursors, cursor: after, turn: turnFor } = useCursors("volumes", inputs, 0);
   const loadPage = async () => ({ ...(await load(after)), question, cursors });
   const { data: page, error } = usePoll(loadPage, [question, after], options);
-  const turn = (cursors) => setPaging({ question: page.question, cursors });
-  useLayoutEffect(() => setPaging({}), [question]);
+  const turn = (cursors) => turnFor(cursors, page.question);
   useLayoutEffect(() => {
     if (page?.cursors.length > 1 && !page.volumes.length) turn(page.cursors.slice(0, -1));
   }, [page]);

@@ -1,6 +1,7 @@
 // The search field of a list. Its text goes into the URL when the user pauses.
 
 import { html, useLayoutEffect, useRef } from "../libraries.js";
+import { replaceLink } from "../route.js";
 
 const TYPING_PAUSE_MS = 150;
 
@@ -30,7 +31,7 @@ export function Search({ search, linkOf, label, hint }) {
   function onInput({ target }) {
     clearTimeout(timer.current);
     const link = () => newestLinkOf.current(target.value.trim());
-    timer.current = setTimeout(() => location.replace(link()), TYPING_PAUSE_MS);
+    timer.current = setTimeout(() => replaceLink(link()), TYPING_PAUSE_MS);
   }
 
   return html`

@@ -1,0 +1,35 @@
+// Whether a pool serves I/O. Its own `state` says only whether it has been formed.
+
+import { count } from "../format.js";
+import { html } from "../libraries.js";
+import { State } from "../widgets/indicators.js";
+
+/** @typedef {import("../api.js").Answer} Answer */
+
+// The first that applies to any copyset names the pool's state.
+const TROUBLES = [
+  ["copysets_without_leader", "error", "unavailable", "have no leader"],
+  ["copysets_cut_off", "warn", "unknown", "send no heartbeats"],
+  ["copysets_at_risk", "warn", "at risk", "are at risk"],
+  ["copysets_degraded", "warn", "degraded", "are degraded"],
+];
+
+/** @type {(pool: Answer, status: Answer) => {tone: string, state: string, why: string}} */
+function judge({ pool_id, state, copyset_count, placement_warning }, status) {
+  const condition = status.pool_conditions.find((each) => each.pool_id === pool_id);
+  const trouble = state === "ready" && TROUBLES.find(([field]) => condition?.[field]);
+  if (!trouble) {
+    const tone = state === "ready" && !placement_warning ? "ok" : "warn";
+    return { tone, state, why: placement_warning };
+  }
+  const [field, tone, word, verb] = trouble;
+  const why = `${count(condition[field])} of ${count(copyset_count)} copysets ${verb}.`;
+  return { tone, state: word, why: `${why} ${placement_warning}`.trim() };
+}
+
+/** @type {(status: Answer) => import("../widgets/layout.js").Column} */
+export const poolStateColumn = (status) => ({
+  title: "State",
+  value: (pool) => judge(pool, status).state,
+  cell: (pool) => html`<${State} ...${judge(pool, status)} />`,
+});
