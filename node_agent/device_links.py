@@ -2,7 +2,11 @@
 
 systemd waits only for links that udev knows, so each device also gets a rule below /run. The agent
 creates the links itself too, because udev may be missing or slow. Invariant: a rule matches one
-volume's device alone, even if the kernel gives its number to another. Blocks.
+volume's device alone, even if the kernel gives its number to another.
+
+One more rule covers all of Curve's devices. It keeps the host from activating the volume groups and
+RAID arrays of a guest, which would hold the device open and write to it behind the guest's back. A
+persistent volume whose partitions the host sees belongs to the host, and is exempt. Blocks.
 """
 
 from __future__ import annotations
@@ -13,12 +17,30 @@ import re
 from pathlib import Path
 
 from curve_py.errors import ConflictError, CurveError
+from curve_py.files import write_durably
 from curve_py.linux.programs import run_program
 from curve_py.linux.read_ahead import is_sysfs_writable
 from node_agent import partitions
 
 SYSTEM_FOLDER = Path("/dev/curve")
 _UDEV = Path("/run/udev")
+# These run after blkid (60) and a volume's own rules (61), and before those of mdadm (64) and LVM
+# (69), which go by ID_FS_TYPE. multipath claims only SCSI, DASD and NVMe devices. The links let one
+# pattern in LVM's filter hide the devices from its commands too, which ask no udev rule.
+_GUEST_RULES = """\
+ACTION=="remove", GOTO="curve_end"
+SUBSYSTEM!="block", GOTO="curve_end"
+ENV{CURVE_FOR_HOST}=="1", GOTO="curve_end"
+KERNEL=="nbd*", ATTRS{backend}=="curve:*", GOTO="curve_guest"
+KERNEL=="loop*", ATTRS{loop/backing_file}=="*/curve:*", GOTO="curve_guest"
+KERNEL=="ublkb[5-9][0-9][0-9][0-9][0-9][0-9]*", GOTO="curve_guest"
+KERNEL=="ublkb10[0-4][0-9][0-9][0-9][0-9]*", GOTO="curve_guest"
+GOTO="curve_end"
+LABEL="curve_guest"
+SYMLINK+="curve-guests/%k"
+ENV{ID_FS_TYPE}=="LVM2_member|*_raid_member|bcache", ENV{ID_FS_TYPE}="guest_$env{ID_FS_TYPE}"
+LABEL="curve_end"
+"""
 
 
 def may_collide(name: str, other: str) -> bool:
@@ -41,7 +63,14 @@ class DeviceLinks:
                 f"{path} is another device already.", "Detach that one, or rename the volume."
             )
 
-    def put(self, name: str, uuid: str, device: str) -> None:
+    def shield_guests(self) -> None:
+        """Call it before the first attach. The rule stays, because devices can outlive the agent.
+        Raises OSError, CurveError.
+        """
+        if self._has_udev:
+            _install(_UDEV / "rules.d/62-curve-guests.rules", _GUEST_RULES)
+
+    def put(self, name: str, uuid: str, device: str, *, is_for_host: bool) -> None:
         """Raises OSError, CurveError."""
         self._folder.mkdir(parents=True, exist_ok=True)
         self._folder.chmod(0o755)
@@ -55,17 +84,20 @@ class DeviceLinks:
             fresh.replace(self.path(link))
         self._unlink(name, but=set(targets))
         if self._has_udev:
-            self._rule_file(uuid).parent.mkdir(mode=0o755, exist_ok=True)
-            self._rule_file(uuid).write_text(_rules(name, uuid, Path(device).name))
-            run_program("udevadm", "control", "--reload")
+            rules = _rules(name, uuid, Path(device).name, is_for_host)
+            is_new = _install(_rule_file(uuid), rules)
+            # LVM looks at a loop device when it changes, and at the others when they are added.
+            actions = ("add", "change") if is_for_host and is_new else ("change",)
             for each in targets.values() if is_sysfs_writable() else ():
-                Path("/sys/class/block", Path(each).name, "uevent").write_text("change")
+                for action in actions:
+                    Path("/sys/class/block", Path(each).name, "uevent").write_text(action)
 
     def remove(self, name: str, uuid: str) -> None:
         """Raises OSError."""
         self._unlink(name, but=set())
-        if self._has_udev and self._rule_file(uuid).exists():
-            self._rule_file(uuid).unlink()
+        # An earlier agent may have given the file another number.
+        for file in _UDEV.glob(f"rules.d/*-curve-{uuid}.rules") if self._has_udev else ():
+            file.unlink()
             with contextlib.suppress(CurveError):
                 run_program("udevadm", "control", "--reload")
 
@@ -78,15 +110,31 @@ class DeviceLinks:
     def _has_udev(self) -> bool:
         return self._folder == SYSTEM_FOLDER and (_UDEV / "control").exists()
 
-    def _rule_file(self, uuid: str) -> Path:
-        return _UDEV / "rules.d" / f"70-curve-{uuid}.rules"
+
+def _rule_file(uuid: str) -> Path:
+    return _UDEV / "rules.d" / f"61-curve-{uuid}.rules"
 
 
-def _rules(name: str, uuid: str, kernel_name: str) -> str:
+def _install(file: Path, rules: str) -> bool:
+    """Returns whether udev did not have these rules yet."""
+    is_new = not file.exists() or file.read_text() != rules
+    if is_new:
+        file.parent.mkdir(mode=0o755, exist_ok=True)
+        write_durably(file, rules)
+    run_program("udevadm", "control", "--reload")
+    return is_new
+
+
+def _rules(name: str, uuid: str, kernel_name: str, is_for_host: bool) -> str:
     match = f'ACTION!="remove", SUBSYSTEM=="block", KERNELS=="{kernel_name}"'
     if kernel_name.startswith("nbd"):  # the other types have random numbers
         match += f', ATTRS{{backend}}=="curve:{uuid}"'
-    return (
+    rules = (
         f'{match}, ENV{{DEVTYPE}}=="disk", SYMLINK+="curve/{name}"\n'
         f'{match}, ENV{{DEVTYPE}}=="partition", SYMLINK+="curve/{name}-part%n"\n'
     )
+    if is_for_host:
+        rules += f'{match}, ENV{{CURVE_FOR_HOST}}="1"\n'
+    if is_for_host and kernel_name.startswith("loop"):  # LVM's rule would skip its partitions
+        rules += f'{match}, ENV{{DEVTYPE}}=="partition", ENV{{LVM_LOOP_PV_ACTIVATED}}="1"\n'
+    return rules

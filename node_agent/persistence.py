@@ -61,6 +61,11 @@ class Persistence:
 
     def resume(self) -> None:
         """Attaches the volumes in the background. Blocks (disk)."""
+        try:
+            self._links.shield_guests()
+        except (OSError, CurveError) as error:
+            cause = {"error": str(error), "remedy": "Let the agent write to /run/udev."}
+            _log.warning("this host may activate the volume groups of guests", extra=cause)
         for path in sorted(self._folder.glob("*.json")):
             try:
                 entry = _Entry(**json.loads(path.read_text()))
@@ -106,9 +111,7 @@ class Persistence:
                 if entry != known:
                     await asyncio.to_thread(self._save, entry)
                     self._entries[entry.volume_uuid] = entry
-                await asyncio.to_thread(
-                    self._links.put, entry.name, entry.volume_uuid, device.device
-                )
+                await asyncio.to_thread(self._link, entry, device)
         return self.described(device)
 
     async def detach(self, request: pb.DetachDeviceRequest) -> bool:
@@ -205,7 +208,10 @@ class Persistence:
             if uuid not in self._entries:  # it was detached meanwhile
                 await self._devices.detach(pb.DetachDeviceRequest(volume_id=entry.volume_id))
             elif device.device:
-                await asyncio.to_thread(self._links.put, entry.name, uuid, device.device)
+                await asyncio.to_thread(self._link, self._entries[uuid], device)
+
+    def _link(self, entry: _Entry, device: pb.Device) -> None:
+        self._links.put(entry.name, entry.volume_uuid, device.device, is_for_host=entry.partitions)
 
     def _path(self, entry: _Entry) -> Path:
         return self._folder / f"{entry.volume_uuid}.json"

@@ -42,7 +42,7 @@ parts_of() {
       done
       ;;
     vm)
-      echo nbd agent agent-nbd agent-limits ext4-growth nvme luks vhost-user machines
+      echo nbd agent agent-nbd agent-limits ext4-growth nvme luks lvm vhost-user machines
       test_files vm/share | names_of_files | sed 's/^/share:/'
       # The newer kernels are fetched only on Debian 12.
       is_debian_12 || return 0

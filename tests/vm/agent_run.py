@@ -28,6 +28,7 @@ STEPS_MIN = {
     "nbd": 13,
     "limits": 10,
     "ext4_growth": 1,
+    "lvm": 12,
     "passthrough": 12,
     "ublk": 25,
     "ublk_csi": 9,
@@ -57,6 +58,7 @@ def command(
     # The kernel's check of the timer fails on a busy host.
     parameters = (
         f"no_timer_check {QUICK_KERNEL} curve.python={sys.executable} curve.script={script}"
+        f" CURVE_VM={kernel.resolve().parent}"
     )
     # fmt: off
     return [
@@ -146,7 +148,7 @@ def main() -> int:
         memory_mib, devices = MEMORY_MIB, []
         if options.test == "passthrough":
             memory_mib, devices = PASSTHROUGH_MEMORY_MIB, nvme_devices(base)
-        elif options.test.startswith("ublk"):
+        elif options.test.startswith(("ublk", "lvm")):
             memory_mib = UBLK_MEMORY_MIB
         processors = COUNTING_PROCESSOR if options.test == "ublk_figures" else PROCESSORS
         qemu = command(options.kernel, options.initramfs, script, disk, memory_mib, processors)

@@ -64,6 +64,7 @@ EXTRA_MODULES = {
     "--shares": SHARE_MODULES,
     "--nvme": NVME_MODULES,
     "--luks": LUKS_MODULES,
+    "--lvm": ("overlay", "dm_mod", "raid1"),
     "--disk": ("virtio_blk",),
 }
 PROGRAMS = (
