@@ -42,7 +42,7 @@ from curve_py.host.metaserver_step import METASERVERS_WANTED
 from curve_py.host.record import DiskRecord, HostRecord, MetaserverRecord
 from curve_py.host.service_step import ServiceStep
 from curve_py.host.services import Services, unit_name
-from curve_py.host.standing import DiskUse, check_not_removed, disk_uses, removed_services
+from curve_py.host.standing import DiskUse, Standing, check_not_removed, disk_uses, removed_services
 from curve_py.host.taking_back import check_taken_back
 from curve_py.proto.meta_pb2 import NODE_ROLE_LEADER, NodeStatus
 from curve_py.rules.pool_settings import parse_disk_class
@@ -142,7 +142,12 @@ class Setup:
                 if not own.started:
                     metaserver_step.set_up_metaserver(host, own)
                 self._set_up_disks_and_agent(host, disks)
-            return self._outcome(host, disks, may_create_pool=True, is_served=is_served)
+            known = (
+                self._standing(host, disks)
+                if is_served and not self._services.uses_systemd
+                else None
+            )
+            return self._outcome(host, disks, may_create_pool=True, known=known)
 
     def init_for_restore(self, secret_file: Path | None) -> Outcome:
         """Sets up the first new metaserver of a cluster that has lost all of them."""
@@ -170,7 +175,7 @@ class Setup:
                 moving.add_metaserver(self._layout, self._services, address, self._note)
                 metaserver_step.set_up_metaserver(host, own)
                 self._set_up_disks_and_agent(host, disks)
-            return self._outcome(host, disks, may_create_pool=False, is_served=False)
+            return self._outcome(host, disks, may_create_pool=False)
 
     def join(
         self, token: JoinToken | None, *, metaserver: bool | None, replaces: str, pool: bool
@@ -295,11 +300,15 @@ class Setup:
                 self._set_up_disks_and_agent(host, disks)
                 self._optional.create_keys(host)
                 self._optional.start(host)
+                # The cluster may not answer while it waits for a metaserver to be started.
+                known = None if self._services.uses_systemd else self._standing(host, disks)
+                if own and known:
+                    known.removed.pop("metaserver", None)
                 if own:  # last, so that no quorum depends on a host whose setup has failed
                     metaserver_step.set_up_metaserver(
                         host, own, is_optional=not (metaserver or replaces), replaces=replaces
                     )
-            return self._outcome(host, disks, may_create_pool=pool and bool(disks), is_served=True)
+            return self._outcome(host, disks, may_create_pool=pool and bool(disks), known=known)
 
     def _join_for_restore(
         self, credential: Credential, leader: NodeStatus, metaserver: bool | None
@@ -327,7 +336,7 @@ class Setup:
                 self._set_up_disks_and_agent(host, disks)
                 if own:
                     metaserver_step.set_up_metaserver(host, own, is_optional=not metaserver)
-            return self._outcome(host, disks, may_create_pool=False, is_served=False)
+            return self._outcome(host, disks, may_create_pool=False)
 
     def _check_identity(self, host: Host, disks: Sequence[DiskRecord]) -> None:
         """A new host that brings stores gets their name and zone, so that placement stays valid."""
@@ -437,33 +446,44 @@ class Setup:
             if self._layout.settings_file(name).exists()
         }
 
+    def _standing(self, host: Host, named: Sequence[DiskRecord]) -> Standing:
+        uses, sentences = disk_uses(host, named)
+        return Standing(removed_services(host), uses, sentences, bool(host.cluster.pools()))
+
     def _outcome(
-        self, host: Host, named: Sequence[DiskRecord], *, may_create_pool: bool, is_served: bool
+        self,
+        host: Host,
+        named: Sequence[DiskRecord],
+        *,
+        may_create_pool: bool,
+        known: Standing | None = None,
     ) -> Outcome:
-        """`is_served`: the cluster answers even if this command has started nothing."""
-        uses_systemd = self._services.uses_systemd
-        can_ask = (is_served or uses_systemd) and not host.awaits_restore
-        removed = removed_services(host) if can_ask else {}
+        """Without systemd the cluster is not asked, so only what is `known` is said of it."""
+        uses_systemd, pool_advice = self._services.uses_systemd, ""
+        if uses_systemd and not host.awaits_restore:
+            pool_advice = ensure_first_pool(host.cluster, may_create=may_create_pool)
+            known = self._standing(host, named)
+        known = known or Standing({}, [], [], has_pool=False)
+        removed = known.removed
         commands = {k: v for k, v in self._commands(host.record).items() if k not in removed}
         advice = [f"The cluster has removed the {k} of this host. {v}" for k, v in removed.items()]
         if host.awaits_restore:
             advice.append(restoring.NEXT_STEP)
         elif uses_systemd:
-            advice.append(ensure_first_pool(host.cluster, may_create=may_create_pool))
+            advice.append(pool_advice)
             if (count := len(host.cluster.status().metaservers)) < METASERVERS_WANTED:
                 advice.append(
                     f"The cluster has {count} of the {METASERVERS_WANTED} metaservers "
                     "that it needs to survive the loss of a host."
                 )
-        elif not (can_ask and host.cluster.pools()):
+        elif not known.has_pool:
             advice.append("When all hosts run, a new cluster needs a pool: curve pool create")
-        uses, sentences = disk_uses(host, named, self._disk_class) if can_ask else ([], [])
         disks = [disk for disk in host.record.disks if disk.service in commands]
         warning = memory_warning(disks, self._layout, uses_systemd=uses_systemd)
-        advice = list(filter(None, [*advice, *sentences, warning]))
+        advice = list(filter(None, [*advice, *known.sentences, warning]))
         if host.awaits_restore:
             return Outcome(host.record, commands, uses_systemd, advice)
-        return replace(self._read_back(host.record, commands, advice), disks=uses)
+        return replace(self._read_back(host.record, commands, advice), disks=known.disks)
 
     def _read_back(
         self, record: HostRecord, commands: dict[str, list[str]], advice: list[str]

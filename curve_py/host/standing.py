@@ -14,6 +14,7 @@ from curve_py.host.disks import live_disks
 from curve_py.host.host import Host
 from curve_py.host.own_disks import store_of
 from curve_py.host.record import DiskRecord
+from curve_py.user_files import read_toml
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,6 +23,14 @@ class DiskUse:
     path: str
     disk_class: str  # empty: it is not known yet
     pools: list[str]  # that take it; with an unknown class, only those that take every class
+
+
+@dataclass(frozen=True, slots=True)
+class Standing:
+    removed: dict[str, str]  # the remedies, by service
+    disks: list[DiskUse]
+    sentences: list[str]  # about those disks
+    has_pool: bool
 
 
 def removed_services(host: Host) -> dict[str, str]:
@@ -61,19 +70,18 @@ def check_not_removed(host: Host, named: Sequence[DiskRecord], *, adds_metaserve
         )
 
 
-def disk_uses(
-    host: Host, disks: Sequence[DiskRecord], given_class: str
-) -> tuple[list[DiskUse], list[str]]:
-    """Also returns the same as sentences. `given_class` counts until a store has registered."""
+def disk_uses(host: Host, disks: Sequence[DiskRecord]) -> tuple[list[DiskUse], list[str]]:
+    """Also returns sentences. A store's settings count until the cluster knows its class."""
     pools, uses, sentences = host.cluster.pools(), [], []
     classes = {store.store_id: store.disk_class for store in host.cluster.chunkservers()}
     for disk in disks:
         store = store_of(host, disk)
+        given_class = str(read_toml(host.layout.settings_file(disk.service)).get("disk_class", ""))
         disk_class = (store.disk_class if store else "") or given_class
         taking = [pool for pool in pools if pool.disk_class in ("", disk_class)]
         uses.append(DiskUse(disk.service, str(disk.path), disk_class, [p.name for p in taking]))
         if pools:
-            sentences.append(_sentence(uses[-1], pools, is_known=bool(store)))
+            sentences.append(_sentence(uses[-1], pools))
         for pool in taking if disk_class else ():
             others = sorted({classes.get(each, "") for each in pool.store_ids} - {"", disk_class})
             if others and not pool.disk_class:
@@ -84,13 +92,13 @@ def disk_uses(
     return uses, list(dict.fromkeys(sentences))
 
 
-def _sentence(use: DiskUse, pools: Sequence[PoolInfo], *, is_known: bool) -> str:
+def _sentence(use: DiskUse, pools: Sequence[PoolInfo]) -> str:
     names = [f"'{name}'" for name in use.pools]
-    if not (use.disk_class or is_known):
+    if not use.disk_class:
         names += [f"'{p.name}' if it is {p.disk_class}" for p in pools if p.disk_class]
-        what = f"{use.path}, whose class is detected when it starts"
+        what = f"{use.path}, whose class is not known yet"
     else:
-        what = f"{use.path}, of the class {use.disk_class or 'unknown'}"
+        what = f"{use.path}, of the class {use.disk_class}"
     if not names:
         return f"No pool takes {what}. `curve pool create` creates one."
     return f"These pools take {what}: {', '.join(names)}."

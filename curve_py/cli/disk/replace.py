@@ -57,7 +57,7 @@ def run(
             sentence = f"{path} has replaced the old disk, and runs {names}."
         else:
             sentence = f"{path} runs {names}. See: curve task list --follow"
-        uses, advice = disk_uses(host, disks, wanted.disk_class)
+        uses, advice = disk_uses(host, disks)
     fields = {
         "service": services[0],
         "services": services,
