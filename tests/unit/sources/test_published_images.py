@@ -11,7 +11,6 @@ import io
 import os
 import random
 import re
-import shutil
 import struct
 import subprocess
 import tarfile
@@ -217,8 +216,6 @@ REFUSED = {
 @pytest.mark.parametrize("name", REFUSED)
 def test_the_command_of_a_refusal_leads_to_the_disk(content, name):
     command, cause, result = REFUSED[name]
-    if "7z " in command and not shutil.which("7z"):
-        pytest.skip("7z is not installed")
     shell(f'F="{name}"; {command}')
     error = refusal(name)
     assert cause in error.message
