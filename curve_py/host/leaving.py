@@ -34,9 +34,7 @@ _SERVING_OTHERS = {"gateway": "exports", "share-server": "shares"}
 class Departure:
     name: str  # empty: the host was in no cluster
     advice: list[str] = field(default_factory=list)
-    is_listed: bool = (
-        False  # the cluster was not told, so it may still list the host or its service
-    )
+    is_listed: bool = False  # the cluster was not told, so it may still list what has left
 
 
 def leave(

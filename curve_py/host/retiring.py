@@ -153,13 +153,9 @@ def remove_host(
                 down and f" A host without disks may be known only by that. These are down: {down}."
             ),
         )
-    for use in () if consent.lost else in_use:
-        if use.is_only_gateway and any(Role.GATEWAY in roles for roles in services.values()):
-            continue
-        raise ConflictError(
-            f"The host {name} uses the volume '{use.volume.name}'.",
-            "Detach, unexport and unpublish its volumes. If it is gone for good, give --lost.",
-        )
+    has_gateway = any(Role.GATEWAY in roles for roles in services.values())
+    if not consent.lost:
+        retiring_uses.check_unused(name, in_use, has_gateway=has_gateway)
     for member in metaservers:
         if not (member.is_up or consent.lost or member.state == "leaving"):
             raise ConflictError(
@@ -170,6 +166,9 @@ def remove_host(
     for node, roles in () if consent.accept_risk else services.items():
         check_replaceable(cluster, node, roles)
     retire_stores(cluster, [store.store_id for store in stores], consent, note)
+    if not consent.lost:  # The drain may have taken hours.
+        in_use = retiring_uses.uses_of(cluster, nodes)
+        retiring_uses.check_unused(name, in_use, has_gateway=has_gateway)
     tokens = shutting_out.revoke_tokens_of(cluster, nodes)
     retired = [key for node in services for key in retire_services(cluster, node, services[node])]
     for gateway in gateways:  # also those that have no key of their own

@@ -57,6 +57,15 @@ def uses_of(cluster: Cluster, names: Collection[str]) -> list[Use]:
     return [use for use in uses if use.attachment_ids or use.published_to or use.mounted_by]
 
 
+def check_unused(host: str, uses: Sequence[Use], *, has_gateway: bool) -> None:
+    """Raises ConflictError. With `has_gateway`, the exports move when that gateway is retired."""
+    for use in (each for each in uses if not (has_gateway and each.is_only_gateway)):
+        raise ConflictError(
+            f"The host {host} uses the volume '{use.volume.name}'.",
+            "Detach, unexport and unpublish its volumes. If it is gone for good, give --lost.",
+        )
+
+
 def end_uses(cluster: Cluster, names: Collection[str], earlier: Sequence[Use]) -> list[Use]:
     """Also awaits the fences of `earlier` uses, which other steps may have ended. Returns all.
 

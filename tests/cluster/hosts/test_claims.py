@@ -14,7 +14,8 @@ from harness.wait import eventually
 from curve_py.client import AttachMode, Cluster
 from curve_py.client.core import calls
 from curve_py.client.core.attachment import attach, attach_request
-from curve_py.errors import FencedError
+from curve_py.errors import ConflictError, FencedError
+from curve_py.host import retiring
 from curve_py.proto import meta_pb2 as pb
 
 
@@ -75,6 +76,22 @@ def test_a_lost_host_is_fenced_and_only_unused_volumes_are_called_free(first, cl
         assert any("still used by program on app2" in each for each in said["advice"])
         for name in (*free, "bystander@s"):
             assert not [*volumes.get(name).attachments, *volumes.get(name).publications]
+
+
+def test_a_volume_that_a_host_opens_during_its_drain_stays(first, cluster, monkeypatch, tmp_path):
+    cluster.volumes().create("late", "1MiB")
+    cluster.keys().create("app3", "node", tmp_path / "key")
+    monkeypatch.setenv("CURVE_HOST", "app3")
+    with contextlib.ExitStack() as stack:
+        opened = []
+
+        def drain(*_):
+            opened.append(stack.enter_context(cluster.volumes().open("late")))
+
+        monkeypatch.setattr(retiring, "retire_stores", drain)
+        with pytest.raises(ConflictError, match="uses the volume 'late'"):
+            retiring.remove_host(cluster, "app3", retiring.Consent(), print)
+        opened[0].write(0, b"1" * 4096)
 
 
 def test_the_volume_of_a_lost_gateway_is_fenced_but_not_free(first, cluster, monkeypatch, tmp_path):

@@ -155,10 +155,10 @@ def test_a_missing_setting_says_where_it_is_given(monkeypatch: pytest.MonkeyPatc
 def test_another_users_cluster_is_said_to_be_that(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def refuse(path: Path) -> str:
+    def refuse(path: Path) -> bytes:
         raise PermissionError(errno.EACCES, "Permission denied", str(path))
 
-    monkeypatch.setattr(Path, "read_text", refuse)
+    monkeypatch.setattr(Path, "read_bytes", refuse)
     assert main(["volume", "list", "--dir", str(tmp_path)]) == 1
     assert "is another user's.\ncurve: Run this as that user" in capsys.readouterr().err
 
