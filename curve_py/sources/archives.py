@@ -8,6 +8,7 @@ CurveError.
 from __future__ import annotations
 
 import io
+import posixpath
 import re
 import shlex
 import tarfile
@@ -23,8 +24,9 @@ from typing import IO, NamedTuple, cast
 
 from curve_py.backup.blocks import WINDOW_BYTES, Range
 from curve_py.errors import CorruptError, InvalidError
+from curve_py.sources import ova
 from curve_py.sources.file_systems import HEAD_BYTES, content_of
-from curve_py.sources.formats import VMDK_DESCRIPTOR, image_of, wrapping_of
+from curve_py.sources.formats import VMDK_DESCRIPTOR, image_of, is_other, wrapping_of
 from curve_py.sources.partitions import has_table
 from curve_py.sources.source import Source
 
@@ -90,7 +92,7 @@ class MemberSource:
                 yield _Extent(low, stored_offset + low - start, high - low)
 
 
-def disk_in_tar(archive: Source, name: str) -> TarMember:
+def disk_in_tar(archive: Source, name: str, progress: Callable[[int, int], None]) -> TarMember:
     members: list[TarMember] = []
     paths: list[str] = []
     with _damage(name), tarfile.open(fileobj=_Reader(archive, name).file(), mode="r:") as tar:
@@ -107,13 +109,24 @@ def disk_in_tar(archive: Source, name: str) -> TarMember:
         # tarfile takes a damaged header for the end of the archive.
         if any(archive.read(tar.offset, min(512, archive.size_bytes - tar.offset))):
             raise tarfile.ReadError("the header of a member is invalid")
-    members = _with_chunks_joined(members)
+        has_end = tar.offset + tarfile.BLOCKSIZE <= archive.size_bytes
+
+    def by_path(these: list[TarMember]) -> dict[str, Source]:
+        return {posixpath.normpath(each.path): MemberSource(archive, each) for each in these}
 
     def head(member: TarMember) -> bytes:
         return bytes(MemberSource(archive, member).read(0, min(HEAD_BYTES, member.size_bytes)))
 
-    files = [_File(each.path, each.size_bytes, head(each)) for each in members]
-    return members[_choose(name, "tar", files)]
+    with _damage(name):
+        joined = _with_chunks_joined(members)
+        if not (ova.check_references(by_path(joined)) or has_end):
+            raise CorruptError(
+                f"The archive {name} has no end marker, so it may be truncated.",
+                f"Copy it again. If it is known to be whole, unpack it with `{UNPACK['tar']}`.",
+            )
+        disk = joined[_choose(name, "tar", [_File(e.path, e.size_bytes, head(e)) for e in joined])]
+        ova.check_digests(by_path(members), posixpath.normpath(disk.path), progress)
+    return disk
 
 
 @contextmanager
@@ -171,7 +184,7 @@ def _tar_member(info: tarfile.TarInfo) -> TarMember:
 
 
 def _with_chunks_joined(members: list[TarMember]) -> list[TarMember]:
-    """A chunk after a missing one stays by itself, and so counts as another disk."""
+    """Raises EOFError for a chunk after a missing one."""
     joined: list[TarMember] = []
     chunk_count = 0
     for each in members:
@@ -180,6 +193,8 @@ def _with_chunks_joined(members: list[TarMember]) -> list[TarMember]:
             moved = [part._replace(offset=part.offset + last.size_bytes) for part in each.extents]
             size_bytes = last.size_bytes + each.size_bytes
             joined.append(TarMember(last.path, size_bytes, last.extents + moved))
+        elif re.search(r"\.(?!0{9})0[0-9]{8}$", each.path):
+            raise EOFError(f"it lacks the chunk before {each.path}")
         else:
             chunk_count = int(each.path.endswith(_FIRST_CHUNK))
             path = each.path.removesuffix(_FIRST_CHUNK)
@@ -225,6 +240,10 @@ class _File(NamedTuple):
         has_signature = image_of(head) or has_table(head) or content_of(head)
         return bool(has_signature or _DISK_NAME.search(self.path.lower()))
 
+    def may_be_disk(self) -> bool:
+        """Also if it has a format whose own refusal names the way to the disk."""
+        return self.size_bytes % 512 == 0 or is_other(self.head)
+
 
 def _choose(name: str, kind: str, members: list[_File]) -> int:
     """Returns the index of the disk, or else of the one file that may hold it."""
@@ -232,7 +251,7 @@ def _choose(name: str, kind: str, members: list[_File]) -> int:
     disks = (
         [each for each in files if each.is_disk()]
         or [each for each in files if wrapping_of(each.head)]
-        or [each for each in files if len(files) == 1 and each.size_bytes % 512 == 0]
+        or [each for each in files if len(files) == 1 and each.may_be_disk()]
     )
     if len(disks) == 1:
         return members.index(disks[0])

@@ -115,7 +115,8 @@ def _check_vmdk(file: Source, name: str, head: bytes) -> Ending:
     return Ending.BY_QEMU if compression else Ending.BY_FEED_ONCE_OPEN
 
 
-def _needs(name: str, other: str, remedy: str = CONVERT) -> InvalidError:
+def _needs(name: str, other: str, remedy: str = "") -> InvalidError:
+    remedy = remedy or f"Put that file where the image names it. {CONVERT}"
     return InvalidError(f"The image {name} needs {other}.", f"{remedy}.")
 
 

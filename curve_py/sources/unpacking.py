@@ -24,6 +24,7 @@ from curve_py.sources.formats import HEAD_BYTES, is_other, unwrapped_name, wrapp
 from curve_py.sources.source import Source
 
 LAYERS_MAX = 4
+_PLAIN = " (decompressed)"
 
 
 class Unpacker:
@@ -58,7 +59,7 @@ class Unpacker:
             base = os.path.basename(self.path)
             path = unwrapped_name(base) or f"{base}-unpacked"
             command = f"{COMMANDS[compression]} > {archives.shell_word(path)}"
-            self._enter(command, path, f"{self.name} (decompressed)")
+            self._enter(command, path, self.name.removesuffix(_PLAIN) + _PLAIN)
         name = self.name
         self.open = lambda: FileSource(io.FileIO(os.dup(file.fileno())), name)
 
@@ -76,7 +77,7 @@ class Unpacker:
                         f"Unpack it with `{command}`.",
                     )
                 if wrapping == "tar":
-                    self._enter_tar(file)
+                    self._enter_tar(file, progress)
                 elif wrapping == "zip":
                     with archives.disk_in_zip(file, self.name, progress) as (path, pieces):
                         self.copy(pieces)
@@ -109,8 +110,8 @@ class Unpacker:
 
         self.copy(pieces(), how)
 
-    def _enter_tar(self, file: Source) -> None:
-        member, open_archive = archives.disk_in_tar(file, self.name), self.open
+    def _enter_tar(self, file: Source, progress: Callable[[int, int], None]) -> None:
+        member, open_archive = archives.disk_in_tar(file, self.name, progress), self.open
         self.open = lambda: archives.MemberSource(open_archive(), member)
         name = archives.member_name(member.path, self.name)
         self._enter(archives.UNPACK["tar"], member.path, name)

@@ -246,7 +246,9 @@ def test_a_part_of_a_disk_can_be_extended_in_a_format_that_cannot_be_resized(con
         ("cp README b; tar -cf a README b", "no disk image, only README, b"),
         ("cp README ova.xml; tar -cf a ova.xml disk.raw", "XenServer"),
         (f"mkdir d; cd d; seq {MEMBERS_MAX} | xargs touch; tar -cf ../a .", "more than 1000"),
-        (f"{VMDK} b; split -da9 -b99999 b b.vmdk.; rm b*01; tar -cf a b.vmdk.*", "disks"),
+        (f"{VMDK} b; split -da9 -b99999 b b.vmdk.; rm b*01; tar -cf a b.vmdk.*", "chunk"),
+        ("tar -cf a disk.raw README; truncate -s $((512 + 6 * 1048576)) a", "no end marker"),
+        ("7z a -mx1 b.7z disk.raw; tar -cf a b.7z", "7z archive"),
         (f"{VMDK} b; split -da9 -b99999 b b.vmdk.; tar -cf a b.vmdk.*[01]", "truncated"),
         ("zip -q -P word a.zip disk.raw; mv a.zip a", "is encrypted"),
         ("zip -q -0 -s 2m a.zip disk.raw; mv a.z01 a", "split ZIP"),
@@ -260,6 +262,43 @@ def test_a_part_of_a_disk_can_be_extended_in_a_format_that_cannot_be_resized(con
 def test_an_archive_without_one_whole_disk_is_refused(command, cause):
     shell(command)
     assert cause in refusal("a").message
+
+
+def write_descriptor(*files):
+    references = "".join(f'<File ovf:id="f{n}" {each}/>' for n, each in enumerate(files))
+    disks = "".join(f'<Disk ovf:fileRef="f{n}"/>' for n in range(len(files)))
+    space = "http://schemas.dmtf.org/ovf/envelope/1"
+    Path("a.ovf").write_text(
+        f'<Envelope xmlns="{space}" xmlns:ovf="{space}"><References>{references}'
+        f'<File ovf:id="n" ovf:href="a.nvram"/></References><DiskSection>{disks}</DiskSection>'
+        "</Envelope>"
+    )
+
+
+def test_an_ova_must_have_the_disks_of_its_descriptor_but_needs_no_end_marker(content):
+    pack = "cp disk.raw 'a b'; tar -b1 -cf a.ova ./a.ovf './a b'; truncate -s -1024 a.ova"
+    write_descriptor('ovf:href="a%20b" ovf:size="99999999"')
+    shell(pack)
+    assert imported("a.ova") == content
+    write_descriptor('ovf:href="a b"', 'ovf:href="second.vmdk"')
+    shell(pack)
+    assert "lacks the disk second.vmdk" in refusal("a.ova").message
+    write_descriptor(f'ovf:href="b" ovf:size="{6 * MIB}" ovf:chunkSize="{4 * MIB}"')
+    shell("split -da9 -b4M disk.raw b.; tar -cf a.ova a.ovf b.*; tar -cf cut.ova a.ovf b.*0")
+    assert imported("a.ova") == content
+    assert "lacks the last chunks" in refusal("cut.ova").message
+
+
+@pytest.mark.parametrize("disk", ["disk.raw", "b.0*"])
+@pytest.mark.parametrize("tool", ["sha1sum --tag", "openssl dgst -sha512"])
+def test_a_disk_must_have_the_digest_in_the_manifest(content, disk, tool):
+    shell(f"split -da9 -b4M disk.raw b.; {tool} README {disk} > a.mf; echo edited >> README")
+    shell(f"tar -cf a.ova README {disk} a.mf")
+    assert imported("a.ova") == content
+    shell(f"for f in {disk}; do :; done; echo x | dd of=$f bs=1 seek=9999 conv=notrunc status=none")
+    shell(f"tar -cf a.ova README {disk} a.mf; tar -cf cut.ova a.mf b.*0")
+    assert "digest" in refusal("a.ova").message
+    assert ("lacks b.000000001" in refusal("cut.ova").message) == (disk != "disk.raw")
 
 
 def test_another_format_is_refused_before_all_of_it_is_decompressed():
