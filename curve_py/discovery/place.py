@@ -1,7 +1,8 @@
 """The host and zone of this client, by the names that chunkservers have as `server` and `zone`.
 
-Every attach names them, so that a pool with locality can serve it nearby (docs/guides/pools.md).
-The metaservers look up a zone that the client does not know. Reads one small file.
+Every attach names them, so that a pool with locality can serve it nearby (docs/guides/pools.md),
+and so that the removal of a lost host finds it. The metaservers look up a zone that the client does
+not know. Reads one small file.
 """
 
 from __future__ import annotations
@@ -38,7 +39,9 @@ def given_place() -> Place:
 
 
 def place_variables() -> dict[str, str]:
-    """The part of the environment that a client in another process needs."""
+    """The variables that give a client in another process our place, even without CURVE_ROOT."""
+    if _joined_place().host:
+        return dict(zip((ENV_HOST, ENV_ZONE), own_place(), strict=True))
     return {name: os.environ[name] for name in (ENV_HOST, ENV_ZONE) if name in os.environ}
 
 
@@ -53,7 +56,7 @@ def _variable(name: str) -> str:
 
 
 def _joined_place() -> Place:
-    """A place affects only speed, so a damaged record of `curve join` must not fail an attach."""
+    """A damaged record of `curve join` must not fail an attach."""
     with contextlib.suppress(OSError, ValueError, KeyError, TypeError):
         record = read_json(Layout().record_file)
         if all(map(_is_name, place := Place(record["name"], record["zone"]))):

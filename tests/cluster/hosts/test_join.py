@@ -20,7 +20,7 @@ from curve_py.access.certificates import create_authority
 from curve_py.access.credential import Credential
 from curve_py.client import Cluster
 from curve_py.discovery.host_layout import Layout
-from curve_py.discovery.place import own_place
+from curve_py.discovery.place import own_place, place_variables
 from curve_py.errors import CurveError, UnauthenticatedError
 from curve_py.host import memory_check
 from curve_py.host.disks import plan_disks
@@ -235,6 +235,7 @@ def test_the_clients_of_a_host_have_its_name_and_zone(first, tmp_path, monkeypat
     Machine(tmp_path / "diskless").set_up("join", first.token, "--zone", "b")
     monkeypatch.setenv("CURVE_ROOT", str(tmp_path / "diskless"))
     assert own_place() == ("diskless", "b")
+    assert place_variables() == {"CURVE_HOST": "diskless", "CURVE_ZONE": "b"}  # for its exports
     monkeypatch.setenv("CURVE_ROOT", str(first.layout.root))
     stores = first.curve("chunkserver", "list")["chunkservers"]
     assert own_place() in [(store["server"], store["zone"]) for store in stores]
