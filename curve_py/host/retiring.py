@@ -83,7 +83,8 @@ def retire_stores(
 def check_dispensable(cluster: Cluster, store_ids: Collection[str]) -> None:
     """Raises ConflictError if these stores may hold the only copy of acknowledged writes."""
     if store_ids and (loss := cluster.assess_loss(store_ids=list(store_ids))).copyset_count:
-        raise loss.refusal(store_ids)
+        error = loss.refusal(store_ids)
+        raise ConflictError(error.message, f"{error.remedy} Then repeat this command.")
 
 
 def await_empty(cluster: Cluster, store_id: str, note: Callable[[str], None]) -> None:
