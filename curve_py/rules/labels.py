@@ -33,6 +33,12 @@ def is_reserved(key: str) -> bool:
     return key in ("", CLAIM_LABEL, ENCRYPTED_LABEL[0]) or key.startswith("csi.")
 
 
+def check_keys(keys: Iterable[str]) -> None:
+    """Raises InvalidError for a key that no condition could name."""
+    for key in (each for each in keys if "=" in each):
+        raise InvalidError(f"The key {key!r:.80} has an =.", "Give the key and the value apart.")
+
+
 def digest_name(csi_name: str) -> str:
     """What the CSI driver calls a volume or a snapshot whose name the cluster would not take."""
     return "csi-" + hashlib.sha256(csi_name.encode()).hexdigest()[:48]
@@ -80,7 +86,7 @@ def restored_labels(stored: Mapping[str, str], own: Mapping[str, str]) -> dict[s
         wider = {key: value} | labels
         characters = sum(map(len, (*wider, *wider.values())))
         fits = len(wider) <= LABELS_MAX and characters <= LABELS_CHARACTERS_MAX
-        if fits and not (is_reserved(key) or key.startswith(_DRIVER_PREFIXES)):
+        if fits and not (is_reserved(key) or "=" in key or key.startswith(_DRIVER_PREFIXES)):
             labels = wider
     return labels
 

@@ -180,6 +180,10 @@ def test_only_curve_gives_a_new_volume_a_reserved_label(client, curve):
             client.snapshots().create("claimed@s", labels=labels)
     assert "reserved" in curve("volume create fresh 1MiB --label encryption=luks2", fails=True)
     assert "set and removed" in curve("volume label claimed a=1 a-", fails=True)
+    with pytest.raises(InvalidError, match="has an ="):
+        volumes.create("fresh", 1 << 20, labels={"env=prod": ""})
+    with pytest.raises(InvalidError, match="has an ="):
+        client.client.call("LabelVolume", pb.LabelVolumeRequest(name="claimed", labels={"a=": ""}))
     assert volumes.create("fresh", 1 << 20, encrypted=True).labels == {"encryption": "luks2"}
     curve("volume delete fresh claimed")
 

@@ -14,6 +14,7 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import share_pb2
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
 from curve_py.qos import QosLimits, check_limits
+from curve_py.rules.labels import check_keys
 from curve_py.sizes import is_exact_size, parse_device_sector
 from curve_py.types import CHUNK_BYTES, REGION_CHUNKS, SECTOR_BYTES
 from metaserver.api.conditions import assigned, is_assigned, not_of_other_nodes, safe_remotes
@@ -164,6 +165,7 @@ class VolumeCalls(Calls):
         request_id = request_id_of(request.header)
         check_reference(request.name, request.volume_id)
         put, remove = tuple(sorted(request.labels.items())), tuple(request.remove)
+        check_keys(request.labels)
         if both := request.labels.keys() & remove:
             raise InvalidError(f"The label {min(both)!r:.80} is both set and removed.", "Do one.")
         return await self._change_volume(

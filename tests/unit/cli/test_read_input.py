@@ -165,7 +165,7 @@ def test_a_restored_volume_gets_no_former_owner_and_no_more_labels_than_fit():
     owner = dict.fromkeys(
         ("csi.name", "csi.backup", "kubernetes.claim", "kubernetes.snapshot"), "a"
     )
-    assert restored_labels(owner | {"tier": "gold"}, {}) == {"tier": "gold"}
+    assert restored_labels(owner | {"tier": "gold", "a=b": ""}, {}) == {"tier": "gold"}
     many = {f"a{number}": "" for number in range(LABELS_MAX)} | {"encryption": "luks2"}
     labels = restored_labels(owner | many, {"csi.name": "new"})
     assert (len(labels), labels["csi.name"], labels["encryption"]) == (LABELS_MAX, "new", "luks2")

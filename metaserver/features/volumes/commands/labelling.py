@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from curve_py.errors import InvalidError
-from curve_py.rules.labels import digest_name, is_reserved
+from curve_py.rules.labels import check_keys, digest_name, is_reserved
 from curve_py.types import ENCRYPTED_LABEL
 from metaserver.domain import fates
 from metaserver.domain.command import Command, handles
@@ -33,6 +33,7 @@ def check_first_labels(
     The CSI driver may set reserved ones. Its key need not differ from a user's, so its request is
     known by labels that describe this very name. That stops mistakes, such as copied labels.
     """
+    check_keys(given)
     own_name = given.get("csi.name", "")
     is_drivers = own_name and name in (own_name, digest_name(own_name))
     if not (is_drivers and (of_snapshot or "csi.request" in given)):
