@@ -95,9 +95,20 @@ def test_a_volume_keeps_its_page_and_backups_when_its_name_passes_on(page, clust
     back_up(root, "db@new")
     expect(page.get_by_role("heading", level=1)).to_have_text("Volumes / archive")
     page.reload()
-    expect(names_in(page, "Backups")).to_have_text(["db@old"])
+    expect(names_in(page, "Backups")).to_have_text(["db@old (volume is now archive)"])
     back_up(root, "archive@later")
-    expect(names_in(page, "Backups")).to_have_text(["db@old", "archive@later"])
+    expect(names_in(page, "Backups")).to_have_text(
+        ["db@old (volume is now archive)", "archive@later"]
+    )
+    visit(page, "backups?search=ARCHIV")
+    expect(names_in(page, "Backups")).to_have_text(
+        ["db@old (volume is now archive)", "archive@later"]
+    )
+    button(page, "Restore db@old").click()
+    expect(page.get_by_role("dialog")).to_contain_text("the volume that is now called archive.")
+    page.go_back()
+    expect(page.get_by_role("heading", level=1)).to_have_text("Volumes / archive")
+    expect(page.get_by_role("dialog")).to_have_count(0)
     visit(page, "volumes?name=db")
     expect(figure(page, "Details", "Size")).to_have_text("2 MiB")
     expect(names_in(page, "Backups")).to_have_text(["db@new"])
@@ -116,11 +127,18 @@ def test_a_volume_keeps_its_page_and_backups_when_its_name_passes_on(page, clust
     expect(page.get_by_role("main")).to_contain_text("This volume does not exist")
 
 
-def test_an_id_shows_a_limited_key_nothing_of_another_pool(cluster, tenant):
+def test_an_id_shows_a_limited_key_nothing_of_another_pool(cluster, tenant, tmp_path):
     root, api = cluster.root, cluster.api(tenant)
     root.create_pool("other", copyset_count=1)
     volume_id = root.volumes().create("foreign", MIB, pool="other").volume_id
-    root.snapshots().create("foreign@s")
+    back_up(root, "foreign@s", tmp_path.as_uri())
+    root.volumes().rename("foreign", "foreign-secret")
+    keeper = cluster.api(cluster.client("finder", "admin"))
+    (found,) = keeper("GET /backups?search=secret").json()["backups"]
+    assert (found["name"], found["renamed_to"]) == ("foreign@s", "foreign-secret")
+    assert api("GET /backups?search=secret").json()["backups"] == []
+    assert "foreign-secret" not in api("GET /backups").text
+    root.volumes().rename("foreign-secret", "foreign")
     assert api(f"GET /volumes?volume_id={volume_id}").json()["volumes"] == []
     for route in ("backups", "tasks"):
         assert api(f"GET /{route}?volume_id={volume_id}").status_code in (403, 404)
@@ -225,7 +243,9 @@ def test_labels_are_searched_and_back_keeps_the_order_and_the_page(page, tenant)
     for direction in ("ascending", "descending"):
         button(page, "Sort by Name").click()
         expect(page.locator("th[aria-sort]")).to_have_attribute("aria-sort", direction)
-    page.get_by_role("searchbox").fill("tier=GOL")
+    page.get_by_role("searchbox").fill("tier=gold note=other")
+    expect(page.get_by_role("main")).to_contain_text("No volume matches")
+    page.get_by_role("searchbox").fill("tier=GOL  row- note=<img")
     expect(page.get_by_label("Pages")).to_contain_text("52 volumes")
     button(page, "Next").click()
     expect(page.locator("tbody a")).to_have_text(["row-01", "row-00"])
@@ -311,11 +331,20 @@ def test_a_pool_without_leaders_says_so_and_every_finding_is_whole(page, cluster
     expect(page.get_by_role("row", name="default")).to_contain_text("copysets have no leader")
 
 
-def test_without_a_quorum_the_diagnosis_stays_and_the_survivor_is_not_blamed(page, cluster):
+def test_without_a_quorum_the_diagnosis_stays_and_the_survivor_is_not_blamed(
+    browser, page, cluster, tenant
+):
     cluster.root.volumes().create("watched", MIB)
     visit(page, "volumes?name=watched")  # this page has more polls than a browser has connections
     expect(figure(page, "Details", "Size")).to_have_text("1 MiB")
-    cluster.crash(*(each.name for each in cluster.described.metaservers[1:]))
+    with signed_in(browser, link_of(cluster, tenant)) as overview:  # with connections of its own
+        expect(card(overview, "Pools")).to_contain_text("default")
+        cluster.crash(*(each.name for each in cluster.described.metaservers[1:]))
+        expect(card(overview, "Findings")).to_contain_text("The metaservers have no quorum")
+        for place in (overview.get_by_role("banner"), card(overview, "Health")):
+            expect(place.locator(".badge")).to_have_text("Error")
+        expect(overview.get_by_role("main")).to_contain_text("served the request in time.")
+        expect(overview.get_by_role("main")).not_to_contain_text("cannot be reached")
     expect(card(page, "Findings")).to_contain_text("The metaservers have no quorum")
     expect(page.get_by_role("alert").filter(has_text="conditions")).to_be_visible()
     expect(page.get_by_role("main")).not_to_contain_text("The metaserver at")

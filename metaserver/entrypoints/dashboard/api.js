@@ -21,7 +21,8 @@ export class ApiError extends Error {
    * @param {{message: string, remedy: string}} error
    */
   constructor(status, { message, remedy }) {
-    super(message);
+    // The rest is gRPC's text about whichever server was tried last, and differs for each request.
+    super(message.replace(/^(No metaserver served the request) within .*/s, "$1 in time."));
     this.status = status;
     this.remedy = remedy;
     this.subject = ""; // What a read asked for.

@@ -20,6 +20,7 @@ import { Card } from "./widgets/layout.js";
  * @typedef {object} ViewProps
  * @property {api.Answer} status
  * @property {api.Answer} [health]
+ * @property {boolean} isCurrent If not, the frame shows the findings.
  * @property {api.Answer} [activity]
  * @property {import("./rates.js").Sample[]} samples Of the whole cluster.
  * @property {string[]} pools The names of those that the key may use.
@@ -99,7 +100,7 @@ function Dashboard({ view, query }) {
     <//>`;
   const content = html`
     <${Actions} session=${session}>
-      <${View} status=${status.data} health=${isCurrent ? report : undefined}
+      <${View} status=${status.data} health=${report} isCurrent=${isCurrent}
           activity=${activity.data} samples=${samples} query=${query}
           pools=${session?.pool ? [session.pool] : status.data?.pools} />
     <//>`;

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Annotated, Any, NamedTuple
 
@@ -18,7 +18,7 @@ from pydantic import Field
 
 from curve_py.backup import layout
 from curve_py.backup.catalog import BackupCatalog, BackupInfo
-from curve_py.backup.documents import checksum
+from curve_py.backup.documents import Description, Manifest, checksum
 from curve_py.backup.location import is_name
 from curve_py.backup.named import Call
 from curve_py.backup.notes import ClusterNotes
@@ -48,6 +48,7 @@ from metaserver.api.rest.identity import ClusterById, OfVolume
 from metaserver.api.rest.permissions import needs, needs_cluster_admin
 from metaserver.api.rest.routers import api_router
 from metaserver.features.backups import repositories
+from metaserver.features.backups.renames import names_by_chain, renamed_to
 from metaserver.features.backups.repositories import Access, access_to, target_at
 from metaserver.features.backups.search import by_text, of_volume
 from metaserver.features.transfers.rest import TaskId
@@ -67,6 +68,7 @@ Credential = Annotated[str, Header(max_length=8192, pattern="^[ -~]*$")]
 @dataclass(frozen=True, kw_only=True)
 class Backup(BackupInfo):
     url: str
+    renamed_to: str  # the present name of its volume, if `name` has an earlier one
 
 
 @dataclass(frozen=True)
@@ -141,7 +143,8 @@ class Adoption(shapes.Body):
 
 class _Listed(NamedTuple):
     place: str
-    describe: Callable[[], Backup] | None  # blocks; None: a search has got only this far
+    # It blocks. None: a search has got only this far.
+    describe: Callable[[], tuple[Backup, Description | None]] | None
 
 
 class _Cursor(NamedTuple):
@@ -166,25 +169,40 @@ class _Cursor(NamedTuple):
         )
 
 
+class _Repository(Repository):
+    """Keeps what each manifest says of its snapshot, so that a list reads none twice."""
+
+    def __init__(self, access: Access) -> None:
+        super().__init__(access.url, access.secrets)
+        self.listed_objects_max = _LISTED_OBJECTS_MAX
+        self.snapshots: dict[str, Description] = {}  # by place
+
+    def manifest(self, backup: layout.Backup, file: str = "") -> Manifest:
+        manifest = super().manifest(backup, file)
+        self.snapshots[backup.place] = manifest.snapshot
+        return manifest
+
+
 class _Catalog(BackupCatalog):
     """A catalog that has its own credentials, and reads only the manifests of one page."""
 
     def __init__(self, access: Access, call: Call | None = None) -> None:
-        self._repository = Repository(access.url, access.secrets)
-        self._repository.listed_objects_max = _LISTED_OBJECTS_MAX
+        self._repository: _Repository = _Repository(access)
         self._notes = ClusterNotes(self._repository, call)
 
     def listed(
-        self, volume: str | VolumeInfo, text: str, after: str, count: int
+        self, volume: str | VolumeInfo, text: str, names: Mapping[str, str], after: str, count: int
     ) -> Sequence[_Listed]:
-        def read(backup: layout.Backup) -> Backup:
-            return shapes.extended(Backup, self._info(backup), url=self._repository.reference)
+        def read(backup: layout.Backup) -> tuple[Backup, Description | None]:
+            url = self._repository.reference
+            info = shapes.extended(Backup, self._info(backup), url=url, renamed_to="")
+            return info, self._repository.snapshots.get(backup.place)
 
         stop = ""
         if isinstance(volume, VolumeInfo):
             backups = of_volume(self._repository, volume, after, count)
         elif text:
-            backups, stop = by_text(self._repository, text, after, count)
+            backups, stop = by_text(self._repository, text, names, after, count)
         else:
             backups = self._repository.page(volume, after, count)
         listed = [_Listed(each.place, partial(read, each)) for each in backups]
@@ -223,7 +241,8 @@ async def list_backups(
         str,
         Query(
             max_length=shapes.TEXT_CHARACTERS_MAX,
-            description="A part of the name. Pages may be short or empty before the last.",
+            description="A part of the name, also with the volume's present name. Pages may be "
+            "short or empty before the last.",
         ),
     ] = "",
     url: Annotated[str, Query(max_length=URL_CHARACTERS_MAX)] = "",
@@ -252,6 +271,7 @@ async def list_backups(
     urls = [url] if url else await repositories.urls_of(state, volume, volume_id)
     start = _Cursor.decode(cursor, urls) if cursor else _Cursor()
     errors: dict[str, Error] = {}
+    names = await names_by_chain(state, search)
 
     async def list_at(index: int, where: str) -> Sequence[_Listed]:
         try:
@@ -263,7 +283,9 @@ async def list_backups(
             access = await access_to(cluster, state, where, credentials)
             place = start.place if where == start.url else ""
             count = after + limit + 1
-            return await off_loop(lambda: _Catalog(access).listed(whose, search, place, count))
+            return await off_loop(
+                lambda: _Catalog(access).listed(whose, search, names, place, count)
+            )
         except CurveError as error:
             if url:
                 raise
@@ -277,7 +299,8 @@ async def list_backups(
     if stops := [at for at, (_, each) in enumerate(page) if each.describe is None]:
         page, more = page[: stops[0] + 1], stops[0]
     reads = [each.describe for _, each in page if each.describe]
-    backups = await off_loop(lambda: list(in_order(lambda read: read(), reads)))
+    described = await off_loop(lambda: list(in_order(lambda read: read(), reads)))
+    backups = [replace(each, renamed_to=renamed_to(state, each.name, of)) for each, of in described]
     searched = [SearchedRepository(each, errors.get(each)) for each in urls]
     if more is None:
         return BackupPage(backups, searched, None, next=None)

@@ -6,6 +6,7 @@ Thread: any but the asyncio loop.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
 from itertools import islice
 
@@ -42,9 +43,18 @@ def of_volume(repository: Repository, volume: VolumeInfo, after: str, count: int
     return list(islice(filter(is_own, later), count))
 
 
-def by_text(repository: Repository, text: str, after: str, count: int) -> tuple[list[Backup], str]:
-    """Up to `count` backups, and the place at which the scan has stopped early, if it has."""
+def by_text(
+    repository: Repository, text: str, names: Mapping[str, str], after: str, count: int
+) -> tuple[list[Backup], str]:
+    """Up to `count` backups, and the place at which the scan has stopped early, if it has.
+    `names` has the present names of volumes, by their chains.
+    """
     scanned, wanted = repository.page("", after, SCANNED_BACKUPS_MAX), text.casefold()
-    found = [each for each in scanned if wanted in f"{each.name}\n{each.volume}".casefold()]
+
+    def matches(backup: Backup) -> bool:
+        present = names.get(link.chain, "") if (link := backup.link) else ""
+        return wanted in f"{backup.name}\n{backup.volume}\n{present}@{backup.snapshot}".casefold()
+
+    found = list(filter(matches, scanned))
     is_early = len(scanned) == SCANNED_BACKUPS_MAX and len(found) < count
     return found[:count], scanned[-1].place if is_early else ""

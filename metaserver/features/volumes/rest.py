@@ -107,11 +107,12 @@ def _nodes(volume: VolumeInfo | records.Volume) -> list[str]:
     return sorted(nodes.union(each.node_id for each in volume.publications))
 
 
-def _matches(volume: records.Volume, wanted: str, with_labels: bool) -> bool:
+def _matches(volume: records.Volume, words: set[str], with_labels: bool) -> bool:
     texts = [volume.name, _claim(dict(volume.labels)), *_nodes(volume)]
     if with_labels:  # the driver's keys are the same on all claims, and would match too much
         texts += (f"{k}={v}" for k, v in volume.labels if not k.startswith(_DRIVERS))
-    return wanted in "\n".join(texts).casefold()
+    text = "\n".join(texts).casefold()
+    return all(word in text for word in words)
 
 
 async def _records(state: MetaState, ids: Sequence[int]) -> AsyncIterator[records.Volume]:
@@ -151,17 +152,17 @@ async def list_volumes(
     after: After = 0,
     limit: Limit = PAGE_DEFAULT,
 ) -> VolumePage:
-    """`search` is a part of the name, the claim or a node, in any letter case; `with_labels`, also
-    of a KEY=VALUE. Only in the default order do the later pages stay in place when a volume is
-    deleted.
+    """Each word of `search` is a part of the name, the claim or a node, in any letter case;
+    `with_labels`, also of a KEY=VALUE. Only in the default order do the later pages stay in place
+    when a volume is deleted.
     """
     state = await cluster.current_state()
     ids = state.plain_ids_in(own_pool())
     if volume_id:
         ids = common_ids([volume_id], ids)
-    if wanted := search.strip().casefold():
+    if words := set(search.casefold().split()):
         found = _records(state, ids)
-        ids = [each.volume_id async for each in found if _matches(each, wanted, with_labels)]
+        ids = [each.volume_id async for each in found if _matches(each, words, with_labels)]
     if health:
         ids = await _with_health(cluster, list(ids), health)
     if sort == "id" and not descending:

@@ -13,6 +13,10 @@ import { withConsent } from "./consent.js";
 /** @param {api.Answer} backup Several backups can have one name, but each has its own id. */
 const exactName = ({ name, backup_id }) => `${name.split("@")[0]}@${backup_id}`;
 
+/** @param {api.Answer} backup Another volume may have the name that it bears. */
+const whose = ({ renamed_to }) =>
+  renamed_to ? `This is a backup of the volume that is now called ${renamed_to}. ` : "";
+
 /** @type {(onOpen: (repository: Record<string, string>) => void) => Form} */
 export const open = (onOpen) => ({
   needs: "restore_backup",
@@ -46,7 +50,7 @@ export const backUp = (snapshot, volume) => ({
 export const restore = (backup, repository) => ({
   needs: "restore_backup",
   title: `Restore ${backup.name}`,
-  explanation: "The new volume can be used at once, while it loads.",
+  explanation: `${whose(backup)}The new volume can be used at once, while it loads.`,
   fields: html`<${Field} label="Name of the new volume" name="name" />`,
   verb: "Restore",
   async submit({ name }) {
@@ -60,7 +64,7 @@ export const restore = (backup, repository) => ({
 export const remove = (backup, repository) => ({
   needs: "delete_backup",
   title: `Delete the backup ${backup.name}`,
-  explanation: `This deletes it from ${backup.url} and cannot be undone. The other backups stay whole.`,
+  explanation: `${whose(backup)}This deletes it from ${backup.url} and cannot be undone. The other backups stay whole.`,
   confirmation: backup.name.split("@")[0],
   verb: "Delete",
   async submit() {

@@ -26,7 +26,11 @@ const UNTIL_READ = {
 const TONES = { complete: "ok", incomplete: "warn", damaged: "error" };
 
 const COLUMNS = [
-  nameColumn("Backup", "name"),
+  {
+    ...nameColumn("Backup", "name"),
+    cell: ({ name, renamed_to }) =>
+      html`${name}${renamed_to && html` <span class="muted">(volume is now ${renamed_to})</span>`}`,
+  },
   {
     ...textColumn("State", "state"),
     cell: ({ state }) => html`<${Badge} tone=${TONES[state]}>${state}<//>`,

@@ -15,8 +15,8 @@ export function Verdict({ report }) {
   return html`<${Badge} tone=${report.health.toLowerCase()}>${VERDICTS[report.health]}<//>`;
 }
 
-/** @param {{status: Answer, report?: Answer}} props */
-export function Health({ status, report }) {
+/** @param {{status: Answer, report?: Answer, isCurrent: boolean}} props */
+export function Health({ status, report, isCurrent }) {
   const disks = status.chunkservers.filter(({ life }) => life !== "removed");
   const up = disks.filter(({ state }) => state === "up");
   const healthy = status.copysets_total - status.copysets_degraded;
@@ -29,7 +29,7 @@ export function Health({ status, report }) {
         <div><dt>Volumes</dt><dd>${count(status.volume_count)}</dd></div>
         <div><dt>Attachments</dt><dd>${count(status.attachment_count)}</dd></div>
       </dl>
-      ${report?.findings.length ? html`<${Findings} report=${report} />` : none}
+      ${isCurrent && (report?.findings.length ? html`<${Findings} report=${report} />` : none)}
     <//>`;
 }
 

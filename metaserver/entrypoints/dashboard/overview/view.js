@@ -22,12 +22,12 @@ const BUSIEST_COLUMNS = [
 ];
 
 /** @param {import("../app.js").ViewProps} props */
-export function Overview({ status, health, activity, samples }) {
+export function Overview({ status, health, isCurrent, activity, samples }) {
   const pools = usePoll(api.pools).data;
   return html`
     <h1>Overview</h1>
     <div class="columns">
-      <${Health} status=${status} report=${health} />
+      <${Health} status=${status} report=${health} isCurrent=${isCurrent} />
       <${Capacity} status=${status} />
     </div>
     <${IoPlots} samples=${samples} />

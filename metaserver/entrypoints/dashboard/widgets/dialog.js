@@ -26,6 +26,11 @@ export function FormDialog({ form, onDone, onClose }) {
     if (error) dialog.current.querySelector("footer").scrollIntoView({ block: "nearest" });
   }, [error]);
   const close = () => dialog.current?.close();
+  // Back closes it as Escape does: not during its request, whose refusal the user must see.
+  useLayoutEffect(() => {
+    if (!isBusy) addEventListener("popstate", close);
+    return () => removeEventListener("popstate", close);
+  });
 
   async function submit(event) {
     event.preventDefault();

@@ -32,6 +32,7 @@ MAY_READ = {
         "ReadMetadata",
         "RevokeKey",
         "ListNames (volume)",
+        "GET /backups (search)",
         "GET /volumes (search)",
         "GET /volumes (sort)",
         "GET /volumes (health)",
@@ -55,6 +56,7 @@ MAY_READ = {
         "GET /health",
         "GET /protection (all)",
         "GET /backups (all)",
+        "GET /backups (search)",
         "POST /backups/adopt",
         "POST /repositories",
         "GET /repositories/{name}",
@@ -165,6 +167,7 @@ async def lists(rpc, rest, url):
     assert (await rest("GET /volumes (health)", health="healthy", limit=1))["next"]
     await rest("GET /protection (all)", limit=1)
     await rest("GET /backups (all)")
+    await rest("GET /backups (search)", search="other-1")
     assert not (await rpc("ListSnapshots", only_attached=True)).snapshots
     await rest("POST /pools", "", {"name": "own", "copyset_count": 1})
     await rpc("CreateKey", name="k", role="admin", pool="own", public_key=bytes(range(32)))
