@@ -200,7 +200,7 @@ def test_a_volume_shows_its_node_limits_and_new_backups(page, client, tmp_path):
 
 
 def test_markup_in_labels_and_searches_stays_text(page, client):
-    labels = claim_labels("marked", MARKUP) | {MARKUP: MARKUP}
+    labels = claim_labels("marked", MARKUP) | {"<b>key</b>": MARKUP}
     request = pb.CreateVolumeRequest(name="marked", size_bytes=GIB, labels=labels)
     client.client.call("CreateVolume", request)
     follow(page, "Volumes")
@@ -209,7 +209,7 @@ def test_markup_in_labels_and_searches_stays_text(page, client):
     page.get_by_role("searchbox").fill(MARKUP)
     expect(page.locator("tbody tr")).to_contain_text(MARKUP)
     follow(page, "marked")
-    expect(figure(page, "Details", "Labels")).to_contain_text(f"{MARKUP}={MARKUP}")
+    expect(figure(page, "Details", "Labels")).to_contain_text(f"<b>key</b>={MARKUP}")
     expect(page.locator("main img, main b")).to_have_count(0)
     page.go_back()
     expect(page.get_by_role("searchbox")).to_have_value(MARKUP)
