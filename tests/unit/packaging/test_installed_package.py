@@ -38,7 +38,8 @@ def files() -> list[PurePosixPath]:
 def test_only_our_packages_are_installed(files: list[PurePosixPath]) -> None:
     tops = {path.parts[0] for path in files if path.parts[0] != ".."}
     assert {top for top in tops if not top.endswith(".dist-info")} <= PACKAGES
-    assert {path.name for path in files if path.parts[0] == ".."} == SCRIPTS
+    monitoring = {"alerts.yaml", "grafana-dashboard.json"}
+    assert {path.name for path in files if path.parts[0] == ".."} == SCRIPTS | monitoring
 
 
 def test_sources_of_the_extension_are_not_installed(files: list[PurePosixPath]) -> None:
