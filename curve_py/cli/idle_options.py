@@ -118,6 +118,8 @@ KEYED = frozenset(
         ("metadata restore", "stripes"),
     }
 )
+# A node agent, also of the previous release, gives an empty value to restart nothing.
+MAY_BE_EMPTY = frozenset({("internal host-services", "restart")})
 
 
 def idle_options(
@@ -150,7 +152,7 @@ def idle_options(
         elif count > 1 and not option.multiple:
             yield f"{flag} is given {count} times, but takes one value. Give it once."
         # An unset shell variable must not widen a filter or select a default.
-        if any(not each.strip() for each in items):
+        if any(not each.strip() for each in items) and (verb, option.name) not in MAY_BE_EMPTY:
             yield f"{flag} is empty. Give it a value, or leave it out."
         for row in IDLE:
             if verb in row.verbs and option.name in row.parameters and row.when(values):

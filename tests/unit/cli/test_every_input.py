@@ -20,6 +20,7 @@ from harness.virtual.simulation import run
 from chunkserver.settings import ChunkserverSettings
 from csi_driver.settings import CsiSettings
 from csi_driver.share_server.settings import ShareServerSettings
+from curve_py.cli.idle_options import MAY_BE_EMPTY
 from curve_py.cli.main import main
 from curve_py.cli.tree import app
 from curve_py.errors import ConfigError
@@ -83,7 +84,8 @@ def test_no_verb_drops_a_value():
             elif not option.is_flag:
                 said = refusal_of(verb, first, value, last, value)
                 assert ("given 2 times" in said) != option.multiple, (verb.title, first, said)
-                assert first in refusal_of(verb, first, ""), (verb.title, first)
+                may_be_empty = (verb.title, option.name) in MAY_BE_EMPTY
+                assert (first in refusal_of(verb, first, "")) != may_be_empty, (verb.title, first)
 
 
 def test_every_verb_reads_each_of_its_parameters():

@@ -186,3 +186,8 @@ def test_a_byte_order_mark_in_a_request_is_no_part_of_a_key():
     assert (found.access_key_id, found.secret_access_key) == ("a", "b")
     host_key = "DHHC-1:00:" + base64.b64encode(nvme._with_checksum(bytes(32))).decode() + ":"
     assert nvme.parse_key(f"\ufeff# host a\r\n{host_key}\r\n") == host_key
+
+
+def test_an_agent_may_ask_for_its_hosts_services_without_restarting_one():
+    assert not refusal_of("internal host-services --restart=")
+    assert "--pool is empty" in refusal_of("volume list --pool=")
