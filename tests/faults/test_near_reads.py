@@ -92,16 +92,17 @@ class Site:
     def verify_near(self, volume):
         """Until a follower has answered for every slot, so that all of its data is checked. The
         leader takes over any read that is late, so on a busy machine that takes several passes.
+        Each reads all slots in a new order, because the first reads after a pause are often late.
         """
         left = set(range(SLOTS))
 
         def slots_left():
-            for slot in sorted(left):
+            for slot in random.sample(range(SLOTS), SLOTS):
                 before = near_reads(volume)
                 self.ledger.check_read(volume, slot)
                 assert not self.ledger.stale
                 if near_reads(volume) > before:
-                    left.remove(slot)
+                    left.discard(slot)
             return len(left)
 
         eventually(slots_left, "near reads", holds=lambda count: count == 0, seconds=BOUND_SECONDS)
