@@ -95,7 +95,7 @@ def end_uses(cluster: Cluster, names: Collection[str], earlier: Sequence[Use]) -
 
 
 def states_after(cluster: Cluster, uses: Sequence[Use]) -> Iterator[str]:
-    """A sentence about who has each of these volumes now."""
+    """Yields a sentence for each of these volumes, which names its present user."""
     ids = {use.volume.volume_id for use in uses}
     for volume in (each for each in (_volumes(cluster) if ids else ()) if each.volume_id in ids):
         name = volume.name

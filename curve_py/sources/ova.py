@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterator, Mapping
 from urllib.parse import unquote
 from xml.etree import ElementTree
 
-from curve_py.backup.blocks import WINDOW_BYTES
 from curve_py.sources.source import Source
+from curve_py.sources.staging import windows_of
 
 _TEXT_BYTES_MAX = 16 << 20  # a larger file is neither a descriptor nor a manifest
 _DIGEST = re.compile(r"(?im)^SHA(?:2-)?(1|256|512) ?\((.+)\) ?= ?([0-9a-f]+)\s*$")
@@ -75,7 +75,6 @@ def _attributes(element: ElementTree.Element) -> dict[str, str]:
 
 def _digest(file: Source, algorithm: str, progress: Callable[[int, int], None]) -> str:
     digest = hashlib.new(algorithm, usedforsecurity=False)
-    for offset in range(0, file.size_bytes, WINDOW_BYTES):
-        progress(offset, file.size_bytes)
-        digest.update(file.read(offset, min(WINDOW_BYTES, file.size_bytes - offset)))
+    for window in windows_of(file, progress):
+        digest.update(window)
     return digest.hexdigest()

@@ -51,6 +51,13 @@ def pieces_of(file: Source, patience: Patience) -> Generator[bytes]:
             patience.stopped.set()
 
 
+def windows_of(file: Source, progress: Callable[[int, int], None]) -> Iterator[bytes]:
+    """Reads a local file in order, without the threads and repetitions of `pieces_of`."""
+    for offset in range(0, file.size_bytes, WINDOW_BYTES):
+        progress(offset, file.size_bytes)
+        yield bytes(file.read(offset, min(WINDOW_BYTES, file.size_bytes - offset)))
+
+
 def verified(
     name: str, pieces: Iterable[bytes], sha256: str, progress: Callable[[int], None]
 ) -> Iterator[bytes]:

@@ -15,7 +15,6 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from urllib.parse import unquote, urlsplit
 
-from curve_py.backup.blocks import WINDOW_BYTES
 from curve_py.errors import CurveError, InvalidError
 from curve_py.sources import archives, staging
 from curve_py.sources.compression import COMMANDS, decompressed
@@ -83,7 +82,7 @@ class Unpacker:
                         self.copy(pieces)
                     self._enter(archives.UNPACK["zip"], path, archives.member_name(path, self.name))
                 else:
-                    self._decompress(file, wrapping, progress)
+                    self.copy(staging.windows_of(file, progress), wrapping)
 
     @contextmanager
     def completing_commands(self) -> Iterator[None]:
@@ -101,14 +100,6 @@ class Unpacker:
     def close(self) -> None:
         if self._copy:
             self._copy.close()
-
-    def _decompress(self, file: Source, how: str, progress: Callable[[int, int], None]) -> None:
-        def pieces() -> Iterator[bytes]:
-            for offset in range(0, file.size_bytes, WINDOW_BYTES):
-                progress(offset, file.size_bytes)
-                yield bytes(file.read(offset, min(WINDOW_BYTES, file.size_bytes - offset)))
-
-        self.copy(pieces(), how)
 
     def _enter_tar(self, file: Source, progress: Callable[[int, int], None]) -> None:
         member, open_archive = archives.disk_in_tar(file, self.name, progress), self.open
