@@ -27,6 +27,12 @@ class EmptyChunks {
     return ++serial_;
   }
 
+  // The volume has other copysets now. Requests in flight keep their serials.
+  void reset(size_t copysets) {
+    copysets_ = copysets;
+    if (!entries_.empty()) entries_.assign(std::max(kEntriesMin, copysets_), Entry{});
+  }
+
   void note(uint64_t serial, uint32_t copyset, uint64_t first, uint64_t count) {
     Entry& entry = entries_[place(serial, copyset)];
     const uint64_t end = first + count;

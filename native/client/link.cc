@@ -55,11 +55,14 @@ void VolumeClientState::adopt_stores() {
   for (const auto& link : links) {
     const bool wanted =
         std::find(link_of_store.begin(), link_of_store.end(), link.get()) != link_of_store.end();
-    if (wanted || link->retired) continue;
-    link->retired = true;
-    loop.disarm(&link->redial);
-    if (link->connection) link->connection->close();
+    if (!wanted) retire(link.get());
   }
+}
+
+void VolumeClientState::retire(Link* link) {
+  if (std::exchange(link->retired, true)) return;
+  loop.disarm(&link->redial);
+  if (link->connection) link->connection->close();
 }
 
 // A pool may have a thousand stores, of which a small volume uses three.

@@ -56,10 +56,15 @@ void LinkTests::watch(Waiting& piece) {
 
 void LinkTests::stop() {
   stopped_ = true;
-  copyset_ = nullptr;
+  forget_links();
   client_.loop.disarm(&timer_);
+}
+
+void LinkTests::forget_links() {
+  copyset_ = nullptr;
   for (Test& test : tests_)
     if (test.connection) test.connection->close();
+  for (const auto& link : client_.links) link->record.accused = nullptr;
 }
 
 bool LinkTests::idle() const {
@@ -67,7 +72,7 @@ bool LinkTests::idle() const {
 }
 
 Stall LinkTests::stall() {
-  Stall out{.volume = client_.map.volume, .epoch = client_.map.epoch, .store = {}};
+  Stall out{.volume = client_.map.volume & kPlainIdMask, .epoch = client_.map.epoch, .store = {}};
   const Waiting* oldest = by_age_.front();
   if (!oldest) return out;
   const Copyset& copyset = *oldest->piece->copyset;

@@ -46,7 +46,8 @@ class LinkTests {
   void watch(Waiting& piece);  // until it is unlinked
   Stall stall();
   void stop();
-  bool idle() const;  // it has no connection
+  void forget_links();  // ends the trial, and all that refers to the present copysets
+  bool idle() const;    // it has no connection
 
  private:
   struct Test {

@@ -95,6 +95,7 @@ void VolumeClientState::send(Piece* piece, Link* link) {
   if (reads_own_writes) body.flags |= wire::kFlagSoleWriter;
   piece->generation = (piece->generation + 1) & 0x7fffffff;
   piece->sent_term = copyset.term;
+  piece->sent_while_moving = map.moving;
   piece->sent_ns = loop.now_ns();
   piece->link = link;
   link->inflight.push_back(piece);
@@ -102,8 +103,11 @@ void VolumeClientState::send(Piece* piece, Link* link) {
   const uint32_t* crcs = piece->crcs ? reinterpret_cast<const uint32_t*>(piece->crcs.data())
                                      : piece->crcs_inline.data();
   std::span<const std::byte> rest = std::as_bytes(std::span(crcs, piece->crc_count));
-  if (piece->type == wire::FrameType::kChanged)
-    rest = wire::body_bytes(piece->request->changed_since);
+  VolumeId base = 0;
+  if (piece->type == wire::FrameType::kChanged) {
+    base = piece->request->changed_since | (map.volume & ~kPlainIdMask);
+    rest = wire::body_bytes(base);
+  }
   if (piece->near.linked()) {
     body.flags |= wire::kFlagNear;
     rest = wire::body_bytes(piece->needed_index);
@@ -371,6 +375,7 @@ void VolumeClientState::on_refusal(Piece* piece, Link* link, const wire::ReplyBo
   const Code code = static_cast<Code>(reply.code);
   switch (code) {
     case Code::kFenced:
+      if (map.moving || piece->sent_while_moving) break;
       return lose();
     case Code::kNoSpace:
     case Code::kInvalid:
@@ -407,8 +412,8 @@ void VolumeClientState::on_refusal(Piece* piece, Link* link, const wire::ReplyBo
     if (copyset->leader) return dispatch_waiting(copyset);
     return search(copyset);
   }
-  // kBusy, kNoVolume, kIo, kBadChecksum (a few times) and what a later version may say:
-  // the same again, a little later.
+  // kBusy, kNoVolume, kIo, kBadChecksum (a few times), kFenced (during a move) and what a later
+  // version may say: the same again, a little later.
   if (piece->is_change()) copyset->changes_max = std::max(copyset->changes, 1u);
   back_off(copyset);
 }

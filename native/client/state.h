@@ -53,6 +53,7 @@ struct Piece : base::ListHook {  // in a link's inflight list, in a list of wait
   uint64_t request_at = 0;                          // where in the request the wanted bytes belong
   uint32_t crop_bytes = 0, wanted_bytes = 0;        // kRead: of what comes
   Term sent_term = 0;
+  bool sent_while_moving = false;
   uint64_t sent_ns = 0;
   // How long it may wait for space (0: it has lacked none), and how long it has.
   uint64_t space_limit_ns = 0, space_waited_ns = 0;
@@ -222,8 +223,14 @@ struct VolumeClientState {
   bool is_silent(Link* link) const;
   void look_for_silence();
 
+  // following a volume that moves (moving.cc)
+  bool leads_elsewhere(const VolumeMap& next) const;
+  void leave_stores();
+  void resend_all();
+
   // links (link.cc)
   Link* find_link(const StoreId& store) const;
+  void retire(Link* link);
   void adopt_ticket();
   void dial(Link* link);
   void link_opened(Link* link, wire::Connection* connection);

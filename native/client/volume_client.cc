@@ -378,22 +378,22 @@ void VolumeClient::update_map(VolumeMap map) {
   const bool newer = std::pair(map.version, map.ticket_generation) >
                      std::pair(s.map.version, s.map.ticket_generation);
   if (!newer || s.closing) return;
-  const bool same = map.volume == s.map.volume && map.epoch == s.map.epoch &&
-                    map.pool == s.map.pool && map.placement_id == s.map.placement_id &&
-                    map.copysets.size() == s.map.copysets.size() && map.layout == s.map.layout;
-  if (!same) {
+  if (((map.volume ^ s.map.volume) & kPlainIdMask) != 0 || map.layout != s.map.layout) {
     base::log(base::LogLevel::kError, "client_map_refused",
               {{"volume", s.map.volume}, {"version", map.version}});
     return;
   }
   const uint64_t size_bytes =
       std::max(map.size_bytes, s.map.size_bytes);  // a device does not shrink under its user
+  const bool moves = s.leads_elsewhere(map);
+  if (moves) s.leave_stores();
   s.map = std::move(map);
   s.map.size_bytes = size_bytes;
   s.adopt_ticket();
   s.adopt_stores();
   s.adopt_copysets();
   s.dial_reached_stores();
+  if (moves) s.resend_all();
   s.throttle.set_limits(s.map.qos, s.loop.now_ns());
   if (s.throttle.holds_any()) s.admit();
 }

@@ -2,10 +2,10 @@
 // its copyset, retries through leader changes, verifies checksums. It knows the control plane only
 // as a volume map (docs/formats/volume-map.md) that its owner gives it and renews. Invariants: R13
 // (a retried piece goes only over a newer connection or to a newer term; connection counter rises),
-// R12 (a fenced client answers kFenced to everything, for good). A write is done only when every
-// piece is acknowledged as durable. Overlapping requests in flight may be applied in any order, as
-// on any disk. Thread: the loop's; submit() etc. are to be called there. Nothing blocks; no
-// allocation per request in steady state.
+// R12 (a fenced client answers kFenced to everything, for good; for a move, see moving.cc). A write
+// is done only when every piece is acknowledged as durable. Overlapping requests in flight may be
+// applied in any order, as on any disk. Thread: the loop's; submit() etc. are to be called there.
+// Nothing blocks; no allocation per request in steady state.
 #pragma once
 
 #include <functional>
@@ -33,14 +33,19 @@ struct CopysetRoute {
   std::vector<uint16_t> stores;  // indexes into VolumeMap::stores
   uint8_t preferred = 0;         // position in `stores`
 };
+// Stores know a volume by its data id: its id, with the number of its last move above these bits.
+// Its snapshots have the same number (R27).
+inline constexpr VolumeId kPlainIdMask = (VolumeId{1} << 53) - 1;
+
 struct VolumeMap {
   uint64_t version = 0;
-  VolumeId volume = 0;
+  VolumeId volume = 0;  // the data id
   uint64_t placement_id = 0;
   uint64_t size_bytes = 0;
   Epoch epoch = 0;
   bool read_only = false;
   bool exclusive = false;  // no other client writes the volume under this fence
+  bool moving = false;     // a refusal by the fence means: wait for the next map (R27)
   base::Layout layout;
   uint32_t pool = 0;
   std::vector<StoreAddress> stores;
@@ -113,7 +118,8 @@ class VolumeClient final : public BlockDevice {
   void disown(IoRequest* request) override;
   uint64_t size_bytes() const override;
   bool read_only() const override;
-  void update_map(VolumeMap map);  // newer version: size, routes, limits; same volume and epoch
+  // Takes a newer map of the same attachment. After a move, it has another epoch or pool.
+  void update_map(VolumeMap map);
   bool fenced() const;
   // R12: the attachment is over, as the metaservers say; no store may be there to say so.
   void lose();

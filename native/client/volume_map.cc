@@ -15,7 +15,7 @@ namespace {
 constexpr size_t kHeaderBytes = 76, kStoreBytes = 36, kCopysetBytes = 16, kChecksumBytes = 4;
 constexpr size_t kQosBytes = 64, kTicketBytes = 80;
 constexpr uint16_t kFormatVersion = 1, kFlagReadOnly = 1, kFlagQos = 2, kFlagTicket = 4,
-                   kFlagExclusive = 8, kFlagDistances = 16, kNoStore = 0xffff;
+                   kFlagExclusive = 8, kFlagDistances = 16, kFlagMoving = 32, kNoStore = 0xffff;
 
 Error malformed(const std::string& what) {
   return Error{Code::kInvalid, "The volume map is malformed: " + what + "."};
@@ -109,7 +109,8 @@ Result<VolumeMap> decode_volume_map(std::span<const std::byte> bytes) {
   std::memcpy(&crc, bytes.data() + total - kChecksumBytes, sizeof(crc));
   if (base::crc32c(bytes.first(total - kChecksumBytes)) != crc)
     return malformed("its checksum does not match");
-  if (flags & ~(kFlagReadOnly | kFlagQos | kFlagTicket | kFlagExclusive | kFlagDistances))
+  if (flags &
+      ~(kFlagReadOnly | kFlagQos | kFlagTicket | kFlagExclusive | kFlagDistances | kFlagMoving))
     return malformed("unknown flags");
   if (!std::has_single_bit(copysets)) return malformed("the copyset count is not a power of two");
   if (stores >= kNoStore) return malformed("too many stores");
@@ -128,6 +129,7 @@ Result<VolumeMap> decode_volume_map(std::span<const std::byte> bytes) {
   map.pool = static_cast<uint32_t>(pool);
   map.read_only = flags & kFlagReadOnly;
   map.exclusive = flags & kFlagExclusive;
+  map.moving = flags & kFlagMoving;
   map.stores.resize(stores);
   for (StoreAddress& store : map.stores) {
     store.store = reader.store_id();

@@ -21,7 +21,7 @@ namespace {
 
 constexpr int kAttachTimeoutMs = 60'000;
 constexpr uint64_t kFirstAnswerNs = 30'000'000'000;
-constexpr uint64_t kLookForMapsNs = 100'000'000;
+constexpr uint64_t kLookForMapsNs = 20'000'000;
 // So many reads that fio queues together leave at once, then twice as many, and so on: the store
 // and its device begin while fio makes the others. Writes share a log entry: they leave together.
 constexpr unsigned kFirstReads = 12;
@@ -90,7 +90,7 @@ struct curve_session {
 
   Outcome attach(const curve_target& target);
   Outcome start(unsigned depth);
-  void look_for_maps();
+  void turn(uint64_t wait_ns);
   void close();
 };
 
@@ -150,8 +150,7 @@ Outcome curve_session::start(unsigned depth) {
   curve_submit(this, CURVE_READ, sector.data(), 0, sector.size(), nullptr);
   const uint64_t give_up_ns = loop->now_ns() + kFirstAnswerNs;
   while (finished.empty() && loop->now_ns() < give_up_ns) {
-    loop->turn(kLookForMapsNs);
-    look_for_maps();
+    turn(kLookForMapsNs);
   }
   if (finished.empty())
     return Error{Code::kTimeout,
@@ -162,12 +161,16 @@ Outcome curve_session::start(unsigned depth) {
   return {};
 }
 
-void curve_session::look_for_maps() {
-  const uint64_t now = loop->now_ns();
-  if (!has_feed || now - looked_for_maps_ns < kLookForMapsNs) return;
-  looked_for_maps_ns = now;
-  if (auto newer = feed.poll()) client->update_map(std::move(*newer));
-  if (const client::Stall stall = client->stall(); stall.waited_ns >= kStallNs) feed.report(stall);
+// Maps come before answers, because a map may say that a refusal is only a move's pause (R27).
+void curve_session::turn(uint64_t wait_ns) {
+  const uint64_t now = loop->precise_now_ns();
+  if (has_feed && now - looked_for_maps_ns >= kLookForMapsNs) {
+    looked_for_maps_ns = now;
+    if (auto newer = feed.poll()) client->update_map(std::move(*newer));
+    if (const client::Stall stall = client->stall(); stall.waited_ns >= kStallNs)
+      feed.report(stall);
+  }
+  loop->turn(wait_ns);
 }
 
 void curve_session::close() {
@@ -219,10 +222,10 @@ void curve_submit(curve_session* session, curve_operation operation, void* buffe
   session->client->submit(request);
   if (operation != CURVE_READ || ++session->reads_queued < session->reads_leave_at) return;
   session->reads_leave_at += session->reads_leave_at + kFirstReads;
-  session->loop->turn(0);
+  session->turn(0);
 }
 
-void curve_flush(curve_session* session) { session->loop->turn(0); }
+void curve_flush(curve_session* session) { session->turn(0); }
 
 unsigned curve_reap(curve_session* session, unsigned min, unsigned max, const timespec* timeout,
                     curve_event* events) {
@@ -245,8 +248,7 @@ unsigned curve_reap(curve_session* session, unsigned min, unsigned max, const ti
     s.reads_queued = 0;
     s.reads_leave_at = kFirstReads;
     // Waits in short steps, so that a newer map is found while I/O stands still.
-    s.loop->turn(min == 0 ? 0 : std::min(kLookForMapsNs, limit_ns - passed_ns));
-    s.look_for_maps();
+    s.turn(min == 0 ? 0 : std::min(kLookForMapsNs, limit_ns - passed_ns));
     turned = true;
   }
 }

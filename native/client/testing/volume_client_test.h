@@ -73,7 +73,8 @@ class VolumeClientTest : public testing::Test {
                          [](auto& s) { return s->connections().empty(); });
     }));
     loop.run_for(kMillisecond);
-    EXPECT_EQ(pool.used_bytes(), 0u);
+    // A store may still have a connection whose handshake the client has broken off.
+    EXPECT_TRUE(loop.run_until([&] { return pool.used_bytes() == 0; }));
   }
   VolumeMap map(uint64_t version = 1, uint64_t size_bytes = kVolumeBytes) {
     VolumeMap m;
