@@ -22,6 +22,7 @@ FLAG_QOS = 2
 FLAG_TICKET = 4
 FLAG_EXCLUSIVE = 8
 FLAG_DISTANCES = 16
+FLAG_MOVING = 32
 _HEADER = struct.Struct("<4sHHIQQQQQIHHIIQ")
 _STORE = struct.Struct("<16sHBB16s")
 _COPYSET = struct.Struct("<BB7H")
@@ -132,6 +133,11 @@ def with_ticket(data: bytes, ticket: Ticket) -> bytes:
 def as_exclusive(data: bytes) -> bytes:
     """Marks an encoded map as that of the volume's only writer (R9). Raises CorruptError."""
     return _with_section(data, FLAG_EXCLUSIVE, b"")
+
+
+def as_moving(data: bytes) -> bytes:
+    """Marks an encoded map as that of a volume that moves to another pool (R27)."""
+    return _with_section(data, FLAG_MOVING, b"")
 
 
 def _with_section(data: bytes, flag: int, section: bytes) -> bytes:

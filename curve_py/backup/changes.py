@@ -38,7 +38,7 @@ class Changes:
             self.throttle.admit()
             stretch = numbers[at : at + _STRETCH_SEGMENTS]
             start, end = stretch.start * SEGMENT_BYTES, stretch.stop * SEGMENT_BYTES
-            bitmap = self._sectors(start, min(end, self.size_bytes) - start)
+            bitmap = self.sectors(start, min(end, self.size_bytes) - start)
             if bitmap != bytes(len(bitmap)):
                 yield from stretch
 
@@ -46,7 +46,7 @@ class Changes:
         """By window, the blocks of one segment."""
         self.throttle.admit()
         offset = number * SEGMENT_BYTES
-        bitmap = self._sectors(offset, min(SEGMENT_BYTES, self.size_bytes - offset)).rstrip(b"\0")
+        bitmap = self.sectors(offset, min(SEGMENT_BYTES, self.size_bytes - offset)).rstrip(b"\0")
         masks: dict[int, int] = {}
         # The 16 sectors of a block are two bytes of the bitmap.
         for block, sectors in enumerate(memoryview(bitmap + bytes(len(bitmap) % 2)).cast("H")):
@@ -55,7 +55,7 @@ class Changes:
                 masks[window] = masks.get(window, 0) | 1 << block % WINDOW_BLOCKS
         return masks
 
-    def _sectors(self, offset: int, size: int) -> bytes:
+    def sectors(self, offset: int, size: int) -> bytes:
         """The base's backup has nothing beyond the base's end, even where its layers have data."""
         status, common = self.snapshot.block_status, self.base_bytes - offset
         if not 0 < common < size:

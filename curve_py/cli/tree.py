@@ -183,6 +183,7 @@ _GROUPS = {
             "clone": "volume.clone",
             "import": "volume.import_image",
             "flatten": "volume.flatten",
+            "move": "volume.move",
             "list": "volume.list_volumes",
             "show": "volume.show",
             "resize": "volume.resize",

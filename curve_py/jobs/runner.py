@@ -25,6 +25,7 @@ from curve_py.service.meta_client import MetaClient
 _log = logging.getLogger(__name__)
 
 BACKUPS_MAX = 2
+_MOVES_MAX = 2
 _CALL_SECONDS = 3.0
 _RETRY_SECONDS = 0.2
 _LEAVE_SECONDS = 1.0
@@ -73,6 +74,7 @@ class JobRunner:
             backups_max=self._backups_max,
             local_transfer_id=self._local_transfer_id,
             reads_all_images=True,
+            moves_max=_MOVES_MAX,
             leaving=leaving,
         )
         answer: pb.WorkerHeartbeatResponse

@@ -1303,7 +1303,7 @@ class Publication(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., single_node: _Optional[bool] = ..., published_at_ms: _Optional[int] = ..., host_nqn: _Optional[str] = ...) -> None: ...
 
 class Volume(_message.Message):
-    __slots__ = ("id", "name", "pool_id", "pool_name", "size_bytes", "stripe_unit_bytes", "stripe_count", "placement_id", "created_at_ms", "version", "attachments", "uuid", "labels", "content", "publications", "region_chunks", "is_share", "is_exported", "is_snapshot", "source_name", "source_id", "flattening", "snapshot_count", "schedules", "load_id", "qos", "copyset_count", "sector_bytes", "mirror", "is_standby", "was_loaded", "policy_schedules")
+    __slots__ = ("id", "name", "pool_id", "pool_name", "size_bytes", "stripe_unit_bytes", "stripe_count", "placement_id", "created_at_ms", "version", "attachments", "uuid", "labels", "content", "publications", "region_chunks", "is_share", "is_exported", "is_snapshot", "source_name", "source_id", "flattening", "snapshot_count", "schedules", "load_id", "qos", "copyset_count", "sector_bytes", "mirror", "is_standby", "was_loaded", "move_id", "moving_to", "policy_schedules")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1342,6 +1342,8 @@ class Volume(_message.Message):
     MIRROR_FIELD_NUMBER: _ClassVar[int]
     IS_STANDBY_FIELD_NUMBER: _ClassVar[int]
     WAS_LOADED_FIELD_NUMBER: _ClassVar[int]
+    MOVE_ID_FIELD_NUMBER: _ClassVar[int]
+    MOVING_TO_FIELD_NUMBER: _ClassVar[int]
     POLICY_SCHEDULES_FIELD_NUMBER: _ClassVar[int]
     id: int
     name: str
@@ -1374,8 +1376,10 @@ class Volume(_message.Message):
     mirror: str
     is_standby: bool
     was_loaded: bool
+    move_id: int
+    moving_to: str
     policy_schedules: _containers.RepeatedCompositeFieldContainer[_snapshot_pb2.SnapshotSchedule]
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., pool_id: _Optional[int] = ..., pool_name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., placement_id: _Optional[int] = ..., created_at_ms: _Optional[int] = ..., version: _Optional[int] = ..., attachments: _Optional[_Iterable[_Union[Attachment, _Mapping]]] = ..., uuid: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., content: _Optional[_Union[VolumeContent, str]] = ..., publications: _Optional[_Iterable[_Union[Publication, _Mapping]]] = ..., region_chunks: _Optional[int] = ..., is_share: _Optional[bool] = ..., is_exported: _Optional[bool] = ..., is_snapshot: _Optional[bool] = ..., source_name: _Optional[str] = ..., source_id: _Optional[int] = ..., flattening: _Optional[bool] = ..., snapshot_count: _Optional[int] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., load_id: _Optional[int] = ..., qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ..., copyset_count: _Optional[int] = ..., sector_bytes: _Optional[int] = ..., mirror: _Optional[str] = ..., is_standby: _Optional[bool] = ..., was_loaded: _Optional[bool] = ..., policy_schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., pool_id: _Optional[int] = ..., pool_name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., placement_id: _Optional[int] = ..., created_at_ms: _Optional[int] = ..., version: _Optional[int] = ..., attachments: _Optional[_Iterable[_Union[Attachment, _Mapping]]] = ..., uuid: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., content: _Optional[_Union[VolumeContent, str]] = ..., publications: _Optional[_Iterable[_Union[Publication, _Mapping]]] = ..., region_chunks: _Optional[int] = ..., is_share: _Optional[bool] = ..., is_exported: _Optional[bool] = ..., is_snapshot: _Optional[bool] = ..., source_name: _Optional[str] = ..., source_id: _Optional[int] = ..., flattening: _Optional[bool] = ..., snapshot_count: _Optional[int] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., load_id: _Optional[int] = ..., qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ..., copyset_count: _Optional[int] = ..., sector_bytes: _Optional[int] = ..., mirror: _Optional[str] = ..., is_standby: _Optional[bool] = ..., was_loaded: _Optional[bool] = ..., move_id: _Optional[int] = ..., moving_to: _Optional[str] = ..., policy_schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ...) -> None: ...
 
 class LabelVolumeRequest(_message.Message):
     __slots__ = ("header", "name", "volume_id", "labels", "remove")
@@ -1731,7 +1735,7 @@ class VolumeConditions(_message.Message):
     def __init__(self, volumes: _Optional[_Iterable[_Union[VolumeCondition, _Mapping]]] = ...) -> None: ...
 
 class AttachVolumeRequest(_message.Message):
-    __slots__ = ("header", "name", "volume_id", "mode", "holder", "refuse_when_attached", "node_id", "published", "continues_attachment_id", "continues_epoch", "gateway", "gateway_generation", "migrate", "knows_sector_size", "knows_exact_size", "host", "zone", "steal", "raw", "ended_attachment_ids")
+    __slots__ = ("header", "name", "volume_id", "mode", "holder", "refuse_when_attached", "node_id", "published", "continues_attachment_id", "continues_epoch", "gateway", "gateway_generation", "migrate", "knows_sector_size", "knows_exact_size", "host", "zone", "steal", "raw", "ended_attachment_ids", "follows_moves")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1752,6 +1756,7 @@ class AttachVolumeRequest(_message.Message):
     STEAL_FIELD_NUMBER: _ClassVar[int]
     RAW_FIELD_NUMBER: _ClassVar[int]
     ENDED_ATTACHMENT_IDS_FIELD_NUMBER: _ClassVar[int]
+    FOLLOWS_MOVES_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     volume_id: int
@@ -1772,7 +1777,8 @@ class AttachVolumeRequest(_message.Message):
     steal: bool
     raw: bool
     ended_attachment_ids: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., holder: _Optional[str] = ..., refuse_when_attached: _Optional[bool] = ..., node_id: _Optional[str] = ..., published: _Optional[bool] = ..., continues_attachment_id: _Optional[int] = ..., continues_epoch: _Optional[int] = ..., gateway: _Optional[str] = ..., gateway_generation: _Optional[int] = ..., migrate: _Optional[bool] = ..., knows_sector_size: _Optional[bool] = ..., knows_exact_size: _Optional[bool] = ..., host: _Optional[str] = ..., zone: _Optional[str] = ..., steal: _Optional[bool] = ..., raw: _Optional[bool] = ..., ended_attachment_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+    follows_moves: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., holder: _Optional[str] = ..., refuse_when_attached: _Optional[bool] = ..., node_id: _Optional[str] = ..., published: _Optional[bool] = ..., continues_attachment_id: _Optional[int] = ..., continues_epoch: _Optional[int] = ..., gateway: _Optional[str] = ..., gateway_generation: _Optional[int] = ..., migrate: _Optional[bool] = ..., knows_sector_size: _Optional[bool] = ..., knows_exact_size: _Optional[bool] = ..., host: _Optional[str] = ..., zone: _Optional[str] = ..., steal: _Optional[bool] = ..., raw: _Optional[bool] = ..., ended_attachment_ids: _Optional[_Iterable[int]] = ..., follows_moves: _Optional[bool] = ...) -> None: ...
 
 class AttachVolumeResponse(_message.Message):
     __slots__ = ("attachment", "map", "fenced", "sector_bytes")
@@ -1881,7 +1887,7 @@ class SetVolumeContentRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., content: _Optional[_Union[VolumeContent, str]] = ..., encrypted: _Optional[bool] = ...) -> None: ...
 
 class VolumeMap(_message.Message):
-    __slots__ = ("volume_id", "map_version", "encoded", "qos", "ticket", "exclusive", "distances")
+    __slots__ = ("volume_id", "map_version", "encoded", "qos", "ticket", "exclusive", "distances", "moving")
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     MAP_VERSION_FIELD_NUMBER: _ClassVar[int]
     ENCODED_FIELD_NUMBER: _ClassVar[int]
@@ -1889,6 +1895,7 @@ class VolumeMap(_message.Message):
     TICKET_FIELD_NUMBER: _ClassVar[int]
     EXCLUSIVE_FIELD_NUMBER: _ClassVar[int]
     DISTANCES_FIELD_NUMBER: _ClassVar[int]
+    MOVING_FIELD_NUMBER: _ClassVar[int]
     volume_id: int
     map_version: int
     encoded: bytes
@@ -1896,7 +1903,8 @@ class VolumeMap(_message.Message):
     ticket: Ticket
     exclusive: bool
     distances: bytes
-    def __init__(self, volume_id: _Optional[int] = ..., map_version: _Optional[int] = ..., encoded: _Optional[bytes] = ..., qos: _Optional[_Union[_qos_pb2.AttachmentQos, _Mapping]] = ..., ticket: _Optional[_Union[Ticket, _Mapping]] = ..., exclusive: _Optional[bool] = ..., distances: _Optional[bytes] = ...) -> None: ...
+    moving: bool
+    def __init__(self, volume_id: _Optional[int] = ..., map_version: _Optional[int] = ..., encoded: _Optional[bytes] = ..., qos: _Optional[_Union[_qos_pb2.AttachmentQos, _Mapping]] = ..., ticket: _Optional[_Union[Ticket, _Mapping]] = ..., exclusive: _Optional[bool] = ..., distances: _Optional[bytes] = ..., moving: _Optional[bool] = ...) -> None: ...
 
 class Ticket(_message.Message):
     __slots__ = ("claims", "key", "generation", "tls")
@@ -1923,7 +1931,7 @@ class GetVolumeMapRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., attachment_id: _Optional[int] = ..., epoch: _Optional[int] = ...) -> None: ...
 
 class WatchVolumeMapRequest(_message.Message):
-    __slots__ = ("header", "volume_id", "attachment_id", "known_map_version", "epoch", "known_ticket_generation", "host", "zone")
+    __slots__ = ("header", "volume_id", "attachment_id", "known_map_version", "epoch", "known_ticket_generation", "host", "zone", "follows_moves")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     ATTACHMENT_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1932,6 +1940,7 @@ class WatchVolumeMapRequest(_message.Message):
     KNOWN_TICKET_GENERATION_FIELD_NUMBER: _ClassVar[int]
     HOST_FIELD_NUMBER: _ClassVar[int]
     ZONE_FIELD_NUMBER: _ClassVar[int]
+    FOLLOWS_MOVES_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     volume_id: int
     attachment_id: int
@@ -1940,7 +1949,8 @@ class WatchVolumeMapRequest(_message.Message):
     known_ticket_generation: int
     host: str
     zone: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., attachment_id: _Optional[int] = ..., known_map_version: _Optional[int] = ..., epoch: _Optional[int] = ..., known_ticket_generation: _Optional[int] = ..., host: _Optional[str] = ..., zone: _Optional[str] = ...) -> None: ...
+    follows_moves: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., attachment_id: _Optional[int] = ..., known_map_version: _Optional[int] = ..., epoch: _Optional[int] = ..., known_ticket_generation: _Optional[int] = ..., host: _Optional[str] = ..., zone: _Optional[str] = ..., follows_moves: _Optional[bool] = ...) -> None: ...
 
 class TakeSyncOrdersRequest(_message.Message):
     __slots__ = ("header", "node_id", "finished_batch")

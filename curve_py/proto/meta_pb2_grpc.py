@@ -414,6 +414,16 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_snapshot__pb2.FlattenVolumeRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
                 _registered_method=True)
+        self.MoveVolume = channel.unary_unary(
+                '/curve.v1.MetaService/MoveVolume',
+                request_serializer=curve__py_dot_proto_dot_transfer__pb2.MoveVolumeRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+                _registered_method=True)
+        self.StepMove = channel.unary_unary(
+                '/curve.v1.MetaService/StepMove',
+                request_serializer=curve__py_dot_proto_dot_transfer__pb2.StepMoveRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_transfer__pb2.MoveWork.FromString,
+                _registered_method=True)
         self.UpdateSchedules = channel.unary_unary(
                 '/curve.v1.MetaService/UpdateSchedules',
                 request_serializer=curve__py_dot_proto_dot_snapshot__pb2.UpdateSchedulesRequest.SerializeToString,
@@ -1197,6 +1207,20 @@ class MetaServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def MoveVolume(self, request, context):
+        """Begins to move a volume to another pool, unless it is there or on its way. GetVolume names the task in `move_id`.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def StepMove(self, request, context):
+        """From the worker of a move. The answer comes when there is work for it, or after a second.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def UpdateSchedules(self, request, context):
         """Missing associated documentation comment in .proto file."""
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
@@ -1944,6 +1968,16 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.FlattenVolume,
                     request_deserializer=curve__py_dot_proto_dot_snapshot__pb2.FlattenVolumeRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
+            ),
+            'MoveVolume': grpc.unary_unary_rpc_method_handler(
+                    servicer.MoveVolume,
+                    request_deserializer=curve__py_dot_proto_dot_transfer__pb2.MoveVolumeRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
+            ),
+            'StepMove': grpc.unary_unary_rpc_method_handler(
+                    servicer.StepMove,
+                    request_deserializer=curve__py_dot_proto_dot_transfer__pb2.StepMoveRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_transfer__pb2.MoveWork.SerializeToString,
             ),
             'UpdateSchedules': grpc.unary_unary_rpc_method_handler(
                     servicer.UpdateSchedules,
@@ -4202,6 +4236,60 @@ class MetaService:
             '/curve.v1.MetaService/FlattenVolume',
             curve__py_dot_proto_dot_snapshot__pb2.FlattenVolumeRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def MoveVolume(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/MoveVolume',
+            curve__py_dot_proto_dot_transfer__pb2.MoveVolumeRequest.SerializeToString,
+            curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def StepMove(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/StepMove',
+            curve__py_dot_proto_dot_transfer__pb2.StepMoveRequest.SerializeToString,
+            curve__py_dot_proto_dot_transfer__pb2.MoveWork.FromString,
             options,
             channel_credentials,
             insecure,

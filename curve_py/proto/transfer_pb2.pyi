@@ -135,6 +135,18 @@ class CreateBackupRequest(_message.Message):
     full: bool
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., snapshot_id: _Optional[int] = ..., target: _Optional[_Union[BackupTarget, _Mapping]] = ..., full: _Optional[bool] = ...) -> None: ...
 
+class MoveVolumeRequest(_message.Message):
+    __slots__ = ("header", "name", "volume_id", "pool_name")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    POOL_NAME_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    name: str
+    volume_id: int
+    pool_name: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., pool_name: _Optional[str] = ...) -> None: ...
+
 class ListTransfersRequest(_message.Message):
     __slots__ = ("header", "transfer_id", "volume_id", "page")
     HEADER_FIELD_NUMBER: _ClassVar[int]
@@ -406,7 +418,7 @@ class PrepareWorkerRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class WorkerHeartbeatRequest(_message.Message):
-    __slots__ = ("header", "worker", "reports", "backups_max", "local_transfer_id", "leaving", "reads_all_images")
+    __slots__ = ("header", "worker", "reports", "backups_max", "local_transfer_id", "leaving", "reads_all_images", "moves_max")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     WORKER_FIELD_NUMBER: _ClassVar[int]
     REPORTS_FIELD_NUMBER: _ClassVar[int]
@@ -414,6 +426,7 @@ class WorkerHeartbeatRequest(_message.Message):
     LOCAL_TRANSFER_ID_FIELD_NUMBER: _ClassVar[int]
     LEAVING_FIELD_NUMBER: _ClassVar[int]
     READS_ALL_IMAGES_FIELD_NUMBER: _ClassVar[int]
+    MOVES_MAX_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     worker: str
     reports: _containers.RepeatedCompositeFieldContainer[TransferReport]
@@ -421,7 +434,54 @@ class WorkerHeartbeatRequest(_message.Message):
     local_transfer_id: int
     leaving: bool
     reads_all_images: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., worker: _Optional[str] = ..., reports: _Optional[_Iterable[_Union[TransferReport, _Mapping]]] = ..., backups_max: _Optional[int] = ..., local_transfer_id: _Optional[int] = ..., leaving: _Optional[bool] = ..., reads_all_images: _Optional[bool] = ...) -> None: ...
+    moves_max: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., worker: _Optional[str] = ..., reports: _Optional[_Iterable[_Union[TransferReport, _Mapping]]] = ..., backups_max: _Optional[int] = ..., local_transfer_id: _Optional[int] = ..., leaving: _Optional[bool] = ..., reads_all_images: _Optional[bool] = ..., moves_max: _Optional[int] = ...) -> None: ...
+
+class StepMoveRequest(_message.Message):
+    __slots__ = ("header", "transfer_id", "attachment_id", "snapshot_id", "offset_bytes", "copied_bytes", "busy_ms")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    TRANSFER_ID_FIELD_NUMBER: _ClassVar[int]
+    ATTACHMENT_ID_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_BYTES_FIELD_NUMBER: _ClassVar[int]
+    COPIED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    BUSY_MS_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    transfer_id: int
+    attachment_id: int
+    snapshot_id: int
+    offset_bytes: int
+    copied_bytes: int
+    busy_ms: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., transfer_id: _Optional[int] = ..., attachment_id: _Optional[int] = ..., snapshot_id: _Optional[int] = ..., offset_bytes: _Optional[int] = ..., copied_bytes: _Optional[int] = ..., busy_ms: _Optional[int] = ...) -> None: ...
+
+class MoveWork(_message.Message):
+    __slots__ = ("target_name", "snapshot_name", "snapshot_id", "base_id", "base_size_bytes", "offset_bytes", "copied_bytes", "gives_way", "is_last", "error", "error_kind", "remedy")
+    TARGET_NAME_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_NAME_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
+    BASE_ID_FIELD_NUMBER: _ClassVar[int]
+    BASE_SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_BYTES_FIELD_NUMBER: _ClassVar[int]
+    COPIED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GIVES_WAY_FIELD_NUMBER: _ClassVar[int]
+    IS_LAST_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    ERROR_KIND_FIELD_NUMBER: _ClassVar[int]
+    REMEDY_FIELD_NUMBER: _ClassVar[int]
+    target_name: str
+    snapshot_name: str
+    snapshot_id: int
+    base_id: int
+    base_size_bytes: int
+    offset_bytes: int
+    copied_bytes: int
+    gives_way: bool
+    is_last: bool
+    error: str
+    error_kind: str
+    remedy: str
+    def __init__(self, target_name: _Optional[str] = ..., snapshot_name: _Optional[str] = ..., snapshot_id: _Optional[int] = ..., base_id: _Optional[int] = ..., base_size_bytes: _Optional[int] = ..., offset_bytes: _Optional[int] = ..., copied_bytes: _Optional[int] = ..., gives_way: _Optional[bool] = ..., is_last: _Optional[bool] = ..., error: _Optional[str] = ..., error_kind: _Optional[str] = ..., remedy: _Optional[str] = ...) -> None: ...
 
 class TransferAssignment(_message.Message):
     __slots__ = ("transfer", "run", "holder", "target", "full", "source", "base_name", "loaded_bytes", "verify", "tag_key")

@@ -12,10 +12,10 @@ from curve_py.types import POLICY_MARK
 
 @dataclass(frozen=True, slots=True)
 class TransferInfo:
-    """A task that copies data out of the cluster or into it."""
+    """A task that copies data out of the cluster, into it, or between its pools."""
 
     task_id: int
-    kind: str  # backup, load, metadata
+    kind: str  # backup, load, move, metadata
     state: (
         str  # queued, running, waiting (it has an error, and tries again), failed, done, cancelled
     )

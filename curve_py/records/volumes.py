@@ -100,6 +100,8 @@ class VolumeInfo:
     sector_bytes: int = SECTOR_BYTES  # of its devices
     mirror: str = ""  # the mirror that contains the volume
     is_standby: bool = False  # only that mirror may use it
+    move_id: int = 0  # not 0: this task moves it to the pool `moving_to`
+    moving_to: str = ""
 
 
 @dataclass(frozen=True, slots=True)

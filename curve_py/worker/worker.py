@@ -36,6 +36,10 @@ class Worker(JobRunner):
             from curve_py.worker.mirrors import MirrorJob
 
             return MirrorJob(self._cluster, assignment, self._mirror_turns)
+        if assignment.transfer.kind == "move":
+            from curve_py.worker.moves import MoveJob
+
+            return MoveJob(self._cluster, assignment)
         from curve_py.worker.backups import BackupJob, MetadataJob
 
         if assignment.transfer.kind == "metadata":

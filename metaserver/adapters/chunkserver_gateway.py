@@ -146,7 +146,7 @@ class GrpcChunkserverGateway:
         read here, for each message, so that no caller can attach it to an outdated order.
         """
         state = self._state()
-        return state.counters.version if all(i in state.volumes for i in volume_ids) else 0
+        return state.counters.version if all(map(state.stored_as, volume_ids)) else 0
 
     async def fence_volume(
         self,

@@ -81,6 +81,7 @@ def attachment_message(volume: Volume, attachment: Attachment) -> meta_pb2.Attac
 
 def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
     export = state.exports.get(volume.volume_id)
+    move = state.transfers.moves.get(volume.volume_id)
     host_nqns = {host.node_id: host.nqn for host in export.hosts} if export else {}
     return message_from(
         meta_pb2.Volume,
@@ -105,6 +106,8 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
         is_exported=export is not None,
         is_snapshot=volume.snapshot is not None,
         load_id=load.transfer_id if (load := state.load_of(volume.volume_id)) else 0,
+        move_id=move.transfer_id if move else 0,
+        moving_to=move.move.pool_name if move and move.move else "",
         snapshot_count=len(state.snapshots.find(By.VOLUME_ID, volume.volume_id)),
         schedules=[schedule_message(state, each) for each in volume.schedules if not each.policy],
         policy_schedules=[schedule_message(state, e) for e in volume.schedules if e.policy],

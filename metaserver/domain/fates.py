@@ -100,8 +100,8 @@ REPOSITORIES = Undone(
 )
 TASKS = Undone(
     "tasks",
-    "Later backups, flattenings and rollbacks that had not finished have stopped. Tasks that "
-    "were cancelled later may run again.",
+    "Later backups, flattenings, moves and rollbacks that had not finished have stopped. Tasks "
+    "that were cancelled later may run again.",
     "Check `curve task list` and `curve backup list`, and repeat what is missing.",
 )
 DAMAGE = Undone(

@@ -9,7 +9,7 @@ state (R16). Thread: the asyncio loop.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from metaserver.domain.acyclic import untrack
@@ -74,6 +74,18 @@ class Lineage:
         if layer := self.layers.get(layer_id):
             self.put(replace(layer, deleted=True))
             self._merge(layer_id)
+
+    def exchange(self, pairs: Mapping[int, int]) -> None:
+        """Swaps the two ids of each pair, in the layers that have them and in their children."""
+        other = {**pairs, **{second: first for first, second in pairs.items()}}
+        ids = {child.layer_id for i in other for child in self.children(i)} | other.keys()
+        layers = [self.layers.pop(i) for i in sorted(ids) if i in self.layers]
+        for layer in layers:
+            self._unlink(layer)
+        for layer in layers:
+            named = layer.layer_id, layer.volume_id, layer.parent_id
+            layer_id, volume_id, parent_id = (other.get(i, i) for i in named)
+            self.put(Layer(layer_id, volume_id, parent_id, layer.deleted))
 
     def put(self, layer: Layer) -> None:
         if before := self.layers.get(layer.layer_id):

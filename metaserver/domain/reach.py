@@ -13,7 +13,7 @@ from functools import lru_cache
 from curve_py.rules.placement import CHUNK_BYTES, copyset_index
 from metaserver.domain.state import MetaState
 from metaserver.features.pools.records import Copyset, Growth, Pool
-from metaserver.features.volumes.records import Deletion, Volume
+from metaserver.features.volumes.records import Deletion, Volume, data_id
 
 # With this many regions per copyset, a volume misses a given copyset with a probability of 1e-7.
 # It then counts as reaching all of them, which is safe and needs no hashing.
@@ -118,11 +118,18 @@ def _hashed_indexes(placement_id: int, regions: int, count: int) -> frozenset[in
     return frozenset(indexes)
 
 
+def deletion_of(state: MetaState, volume: Volume) -> Deletion:
+    """The copies of cancelled moves go first, or a restore could take one for the volume (R27)."""
+    copies = (data_id(volume.volume_id, n + 1) for n in range(volume.moves, volume.moves_tried))
+    after = tuple(filter(state.deletions.__contains__, copies))
+    reached = reach_of_deletion(state, volume)
+    return Deletion(volume.data_id, volume.pool_id, volume.name, reached, after)
+
+
 def remove_volume(state: MetaState, volume: Volume) -> None:
     """Deletes a volume or a snapshot, and records the copysets that must confirm it."""
     state.drop_volume(volume)
     # R12: the id is never used again and the copysets get a fence at infinity; remembered until
     # all have it.
-    reached = reach_of_deletion(state, volume)
-    state.put_deletion(Deletion(volume.volume_id, volume.pool_id, volume.name, reached))
+    state.put_deletion(deletion_of(state, volume))
     state.next_version()

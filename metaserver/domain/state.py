@@ -42,10 +42,11 @@ from metaserver.features.snapshots.records import Schedule
 from metaserver.features.transfers.records import (
     ClaimTokens,
     DamagedBackup,
+    PoolMoveStep,
     Transfer,
     TransferTable,
 )
-from metaserver.features.volumes.records import Deletion, Trashed, Volume, freeing
+from metaserver.features.volumes.records import Deletion, Trashed, Volume, freeing, plain_id
 
 # How many answered requests are remembered (R16): a retry later than this many other requests is a
 # new request.
@@ -201,6 +202,11 @@ class MetaState:
         volume = self.volumes.get(volume_id)
         return volume if volume is not None and volume.owns_name else None
 
+    def stored_as(self, data_id: int) -> Volume | None:
+        """The record whose data the stores know by this id."""
+        volume = self.volumes.get(data_id) or self.volumes.get(plain_id(data_id))
+        return volume if volume is not None and volume.data_id == data_id else None
+
     def need_volume(self, name: str, volume_id: int) -> Volume:
         volume = self.find_volume(name, volume_id)
         if volume is None:
@@ -236,6 +242,16 @@ class MetaState:
     def postpone_if_busy(self, volume: Volume) -> None:
         if self.is_busy(volume.volume_id):
             message = f"A snapshot, clone or rollback of '{volume.name}' has not finished yet."
+            raise PostponedError(volume.volume_id, message)
+
+    def is_paused(self, volume_id: int) -> bool:
+        """Whether a move to another pool admits no client of the volume at present (R27)."""
+        transfer = self.transfers.moves.get(volume_id)
+        return bool(transfer and transfer.move and transfer.move.step is not PoolMoveStep.COPYING)
+
+    def postpone_if_paused(self, volume: Volume) -> None:
+        if self.is_paused(volume.volume_id):
+            message = f"Volume '{volume.name}' is switching to another pool."
             raise PostponedError(volume.volume_id, message)
 
     def load_of(self, volume_id: int) -> Transfer | None:

@@ -1,4 +1,4 @@
-"""The life of a backup or a load: how it begins, starts again and ends.
+"""The life of a backup, a load or a move: how it begins, starts again and ends.
 
 Invariants: an ended transfer has neither secrets nor attachments. The base of a load is deleted
 only when the present run has written all of it, or when nothing reads through it, because its gaps
@@ -9,7 +9,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from curve_py.errors import ErrorKind
 from curve_py.types import POLICY_MARK
+from metaserver.domain import pool_moves
 from metaserver.domain.fencing import without_attachments
 from metaserver.domain.key_scope import is_revoked
 from metaserver.domain.policies import is_verify_due
@@ -97,20 +99,39 @@ def restart(state: MetaState, transfer: Transfer) -> TransferChanged:
 
 
 def reload_pool(state: MetaState, pool_id: int) -> None:
-    """The pool may have lost writes, so its loads begin again at the start."""
+    """The pool may have lost writes, so its loads begin again at the start, and its moves end."""
+    for each in list(state.transfers.moves.values()):
+        pool_ids = {state.volumes[i].pool_id for i in each.used_ids if i in state.volumes}
+        if pool_id in pool_ids and not each.has_switched:
+            cause = f"A forced reconfiguration may have lost data in '{state.pools[pool_id].name}'."
+            abandon(state, each, each.started_at_ms, cause, "Repeat the move.")
     for load in list(state.transfers.loads.values()):
         if state.volumes[load.base_id].pool_id == pool_id:
             restart(state, replace(load, progress=NO_PROGRESS))
 
 
-def end(state: MetaState, transfer: Transfer, how: TransferState, at_ms: int) -> None:
-    # A worker that died has left its attachments, also on the base of an incremental backup.
+def abandon(state: MetaState, transfer: Transfer, at_ms: int, cause: str, remedy: str) -> None:
+    kind = ErrorKind.CONFLICT.value
+    progress = replace(transfer.progress, error=cause, error_kind=kind, remedy=remedy)
+    end(state, replace(transfer, progress=progress), TransferState.CANCELLED, at_ms)
+
+
+def release_snapshots(state: MetaState, transfer: Transfer) -> None:
+    """A worker that died has left its attachments, also on the base of an incremental backup."""
     related = state.snapshots.find(By.VOLUME_ID, transfer.volume_id)
     for snapshot in filter(None, map(state.volumes.get, sorted({transfer.snapshot_id, *related}))):
         others = tuple(a for a in snapshot.attachments if a.holder != transfer.holder)
         if others != snapshot.attachments:
             changed = replace(snapshot, version=state.next_version())
             state.put_volume(without_attachments(changed, others))
+
+
+def end(state: MetaState, transfer: Transfer, how: TransferState, at_ms: int) -> None:
+    release_snapshots(state, transfer)
+    if transfer.move:
+        if how is TransferState.CANCELLED:
+            pool_moves.discard_target(state, transfer.move)
+        transfer = pool_moves.thaw(state, transfer)
     if how is not TransferState.FAILED:
         transfer = replace(transfer, remote=replace(transfer.remote, secrets=""))
         if base := state.volumes.get(transfer.base_id):

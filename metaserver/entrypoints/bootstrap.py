@@ -64,6 +64,8 @@ from metaserver.features.mirrors.sightings import Sightings
 from metaserver.features.mirrors.steps import MirrorStepCalls
 from metaserver.features.policies.duties import PolicyKeeper
 from metaserver.features.policies.rpc import PolicyCalls
+from metaserver.features.pool_moves.duties import PoolMoves
+from metaserver.features.pool_moves.rpc import PoolMoveCalls
 from metaserver.features.pools.duties import Forming, Pools
 from metaserver.features.pools.headroom import Headroom
 from metaserver.features.pools.rpc import PoolCalls
@@ -220,6 +222,7 @@ def assemble(
     restore = MetadataRestore(replicator, surveyor, copies, security, listed)
     copy_keeper = CopyKeeper(replicator, health, gateway, credential.secret)
     activity = ActivityMeter(replicator, health, gateway.take_io_counters)
+    pool_moves = PoolMoves(meta, orders, taker, activity.has_io)
     cluster_metrics = ClusterMetrics(replicator, health, recovery.journal)
     ask_statuses = partial(log_version.ask_statuses, listed.members, credential)
     clocks = Clocks(replicator, health, ask_statuses)
@@ -259,6 +262,7 @@ def assemble(
         policies.run,
         ImageCopies(meta, taker, ClientImageCopier(staying, credential)).run,
         workers.supervise,
+        pool_moves.run,
         MirrorUpkeep(replicator, health, sightings).run,
         partial(back_up_metadata, replicator),
         copy_keeper.run,
@@ -299,13 +303,15 @@ def assemble(
         settings.recovery.limits,
         copy_trouble=copy_keeper.trouble,
     )
+    conditions = ConditionCalls(*base, workers, shares, gateways)
     calls = [
         VolumeCalls(*base, shares.check_unmounted, clocks),
         AttachmentCalls(*base, Attachments(meta), exports.publish, exports.check_disconnected),
         ShareCalls(*base, shares, listed.members),
         TrashCalls(*base),
         PolicyCalls(*base, policies, workers, sightings, notes),
-        ConditionCalls(*base, workers, shares, gateways),
+        conditions,
+        PoolMoveCalls(*base, pool_moves, conditions.used_bytes),
         SnapshotCalls(*base, taker, orders),
         RepairCalls(*base, taker),
         RepositoryCalls(*base),

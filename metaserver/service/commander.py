@@ -95,7 +95,7 @@ async def order_fence(
         return await gateway.fence_volume(
             chunkserver.admin_address,
             chunkserver.store_id,
-            volume.volume_id,
+            volume.data_id,
             (fence.floor, fence.ceiling, fence.revoked),
             copyset_ids,
         )

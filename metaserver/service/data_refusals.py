@@ -11,7 +11,7 @@ from metaserver.domain.state import MetaState
 def describe_refusals(state: MetaState, heartbeat: HeartbeatRequest) -> tuple[Caller, Text]:
     """The latest refusal of the report. The text has no count, so that repetitions are merged."""
     refused = heartbeat.refusals
-    volume = state.volumes.get(refused.volume_id)
+    volume = state.stored_as(refused.volume_id)
     attachments = volume.attachments if volume else ()
     users = {each.epoch: (each.holder, each.key) for each in attachments}
     holder, key = users.get(refused.epoch, ("unnamed", ""))

@@ -6,25 +6,30 @@ Thread: the asyncio loop.
 from __future__ import annotations
 
 import contextlib
-from collections import Counter
 from collections.abc import Iterator
 
 
 class MapWatches:
     def __init__(self) -> None:
-        self._counts: Counter[int] = Counter()  # a new stream may begin before the old one ends
+        # What each open stream confirms. A new one may begin before the old one ends.
+        self._versions: dict[int, list[int]] = {}
         self.missed_at: dict[int, float] = {}  # when health first found an attachment unwatched
 
     @contextlib.contextmanager
-    def opened(self, attachment_id: int) -> Iterator[None]:
-        self._counts[attachment_id] += 1
+    def opened(self, attachment_id: int, confirmed_version: int = 0) -> Iterator[None]:
+        versions = self._versions.setdefault(attachment_id, [])
+        versions.append(confirmed_version)
         self.missed_at.pop(attachment_id, None)
         try:
             yield
         finally:
-            self._counts[attachment_id] -= 1
-            if not self._counts[attachment_id]:
-                del self._counts[attachment_id]
+            versions.remove(confirmed_version)
+            if not versions:
+                del self._versions[attachment_id]
+
+    def has_confirmed(self, attachment_id: int, version: int) -> bool:
+        """Whether the client has a map of at least this version, and can follow a move (R27)."""
+        return max(self._versions.get(attachment_id, [0])) >= version
 
     def is_open(self, attachment_id: int) -> bool:
-        return attachment_id in self._counts
+        return attachment_id in self._versions

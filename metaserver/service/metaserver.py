@@ -27,7 +27,7 @@ from metaserver.domain.ports import ChunkserverGateway
 from metaserver.domain.results import Postponed, Reason, Refusal
 from metaserver.domain.state import not_found
 from metaserver.features.members.records import Cluster
-from metaserver.features.volumes.records import Volume
+from metaserver.features.volumes.records import MOVES_MAX, Volume, data_id
 from metaserver.service.clock_skews import ClockSkews
 from metaserver.service.cluster_version import ClusterVersion
 from metaserver.service.health import DOWN_AFTER_SECONDS, Health
@@ -113,8 +113,8 @@ class Metaserver:
             raise InvalidError(f"No metaserver has ever given the version {known}.")
 
     async def change(self, command: Command[Outcome]) -> Outcome:
-        """Commits it; a refusal is raised as CurveError. A command that a snapshot, clone or
-        rollback has postponed is proposed again once that has finished.
+        """Commits it; a refusal is raised as CurveError. A command that a snapshot, clone,
+        rollback or move has postponed is proposed again once that has finished.
         """
         return await self.settle(partial(self.replicator.submit, command))
 
@@ -132,7 +132,8 @@ class Metaserver:
         return result
 
     def _is_free(self, volume_id: int) -> bool:
-        return not self.replicator.state.is_busy(volume_id)
+        state = self.replicator.state
+        return not (state.is_busy(volume_id) or state.is_paused(volume_id))
 
     async def get_volume(self, name: str, volume_id: int) -> Volume:
         state = await self.replicator.read_barrier()
@@ -167,10 +168,8 @@ class Metaserver:
                 state = self.replicator.state
                 volume = state.volumes.get(volume_id)
                 if volume is None:
-                    if (
-                        volume_id not in state.deletions
-                        or volume_id in self.health.deleted_in_reach
-                    ):
+                    ids = {data_id(volume_id, moves) for moves in range(MOVES_MAX + 1)}
+                    if ids & state.deletions.keys() <= self.health.deleted_in_reach:
                         return
                 elif volume.fenced_seq >= fence_seq or not volume.was_active:
                     return

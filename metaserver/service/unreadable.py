@@ -24,7 +24,7 @@ def _reported(
 ) -> Iterator[tuple[Volume, common_pb2.UnreadableRange]]:
     heard = health.live()
     for store_id, each in heard.unreadable():
-        volume = state.volumes.get(each.volume_id)
+        volume = state.stored_as(each.volume_id)
         if volume and heard.state_of(store_id) is StoreState.UP:
             yield volume, each
 

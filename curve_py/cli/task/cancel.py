@@ -18,9 +18,10 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """End an unfinished or failed backup.
+    """End an unfinished or failed backup or move.
 
-    What it has stored stays as an incomplete backup, which can be resumed or deleted.
+    What a backup has stored stays as an incomplete backup, which can be resumed or deleted. A
+    volume stays in its old pool.
     """
 
     def cancel(task_id: int) -> None:

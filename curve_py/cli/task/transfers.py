@@ -1,4 +1,4 @@
-"""Backups and loads for people: as rows and sentences, and as a bar while a verb waits for one."""
+"""Transfers for people: as rows and sentences, and as a bar while a verb waits for one."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ def transfer_row(task: TransferInfo) -> tuple[object, ...]:
 
 
 def transfer_sentence(task: TransferInfo) -> str:
-    what = {"load": f"load of {task.name} from"}.get(task.kind, f"backup of {task.name} to")
+    kind = task.kind if task.kind in ("load", "move") else "backup"
+    what = f"{kind} of {task.name} {'from' if kind == 'load' else 'to'}"
     return f"task {task.task_id}, {what} {task.url}: {task.state}. {task.error}".rstrip(". ")
 
 

@@ -54,6 +54,8 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
             * bool(volume.mirror),
             ("id", volume.volume_id),
             ("pool", volume.pool),
+            *[("moving to", f"{volume.moving_to}, see: curve task wait {volume.move_id}")]
+            * bool(volume.move_id),
             ("size", format_size(volume.size_bytes)),
             ("health", ": ".join(filter(None, (condition.health, condition.problem)))),
             ("used", used_text(condition)),

@@ -22,7 +22,14 @@ from curve_py.records.volumes import MODE_TO_PROTO, AttachMode, qos_limits
 from curve_py.rules.holders import is_same_program, pid_of
 from curve_py.service.meta_client import MetaClient
 from curve_py.types import CLOCK_SKEW_MS, SECTOR_BYTES, new_uuid
-from curve_py.volume_map import Ticket, as_exclusive, with_distances, with_qos, with_ticket
+from curve_py.volume_map import (
+    Ticket,
+    as_exclusive,
+    as_moving,
+    with_distances,
+    with_qos,
+    with_ticket,
+)
 
 FENCE_SECONDS = 60.0  # for calls that are answered once every copyset has applied a fence (R12)
 ATTACH_SECONDS = FENCE_SECONDS
@@ -55,6 +62,8 @@ def native_map(message: pb.VolumeMap) -> bytes:
     encoded, qos, ticket = message.encoded, message.qos, message.ticket
     if message.exclusive:
         encoded = as_exclusive(encoded)
+    if message.moving:
+        encoded = as_moving(encoded)
     if message.distances:
         encoded = with_distances(encoded, message.distances)
     if message.HasField("qos"):
@@ -89,6 +98,7 @@ def attach_request(
         migrate=migrate,
         knows_sector_size=True,
         knows_exact_size=True,
+        follows_moves=True,
         node_id=node_id,
         host=place.host,
         zone=place.zone,

@@ -60,6 +60,7 @@ class _Watch:
             known_ticket_generation=self._known_generation,
             host=self._attachment.host,
             zone=self._attachment.zone,
+            follows_moves=True,
         )
 
     def take_event(self, event: pb.VolumeMapEvent) -> None:

@@ -44,7 +44,7 @@ def check_opened(snapshot: SnapshotInfo, opened_id: int) -> None:
         raise NotFoundError(f"Snapshot '{snapshot.name}' was replaced meanwhile.", "Try again.")
 
 
-def _runs(bitmap: bytes) -> Iterator[tuple[int, int]]:
+def bit_runs(bitmap: bytes) -> Iterator[tuple[int, int]]:
     """Yields the first bit and the end of each run of ones. Two runs may touch."""
     if bitmap == bytes(len(bitmap)):
         return
@@ -91,7 +91,7 @@ class RangeScan:
         if offset + length == self._split_end:
             last_bit = 1 << (length - 1) // SECTOR_BYTES % 8
             bitmap = bitmap[:-1] + bytes([bitmap[-1] | last_bit])
-        for first, end in _runs(bitmap):
+        for first, end in bit_runs(bitmap):
             start = offset + first * SECTOR_BYTES
             if start != self._end:
                 yield from self._finish_range()

@@ -56,9 +56,8 @@ def wait(
         if transfer.state == "done":
             return transfer
         if transfer.state == "cancelled":
-            raise ConflictError(
-                f"Task {task_id}, the {transfer.kind} of '{transfer.name}', was cancelled."
-            )
+            message = f"Task {task_id}, the {transfer.kind} of '{transfer.name}', was cancelled."
+            raise ConflictError(f"{message} {transfer.error}".strip(), transfer.remedy)
         if transfer.state == "failed":
             raise _error_of(transfer, "")
         if transfer.state != "waiting":

@@ -102,6 +102,16 @@ class AsyncVolumes(AsyncVolumeOpener):
 
         return await run_async(self._client, clone_operations.flatten(name, wait, seconds, explain))
 
+    async def move(
+        self, name: str, pool: str, *, wait: bool = True, progress: OnProgress | None = None
+    ) -> VolumeInfo:
+        """Moves a volume with its snapshots to another pool, even in use. It does nothing if the
+        volume is there. `wait` awaits the task `move_id`, as `Transfers.wait` does.
+        """
+        from curve_py.client.pool_moves import operations as move_operations
+
+        return await run_async(self._client, move_operations.move(name, pool, wait, progress))
+
     async def get(self, name: str) -> VolumeInfo:
         """Returns the volume's size, layout and attachments."""
         return await run_async(self._client, get_volume(name))

@@ -79,6 +79,10 @@ def _trouble(transfer: pb.Transfer) -> Draft:
             f"Volume '{transfer.name}' cannot be loaded from {transfer.url}, so reads of its "
             f"missing parts {'fail' if has_failed else 'wait'}."
         )
+    elif transfer.kind == "move":
+        code, give_up = "move", run("task cancel", task)
+        how = "has failed" if has_failed else "waits"
+        message = f"The move of volume '{transfer.name}' to {transfer.url} {how}."
     else:
         code, give_up = "backup", run("task cancel", task)
         name = "the metadata" if transfer.kind == "metadata" else f"'{transfer.name}'"

@@ -29,7 +29,7 @@ from metaserver.features.attachments.maps import EncodedMap, Maps, needed_versio
 from metaserver.features.attachments.places import zone_of
 from metaserver.features.attachments.records import Attachment, Published, Unpublished
 from metaserver.features.pools.records import Locality
-from metaserver.features.volumes.records import Volume, ending, freeing
+from metaserver.features.volumes.records import Volume, ending, freeing, plain_id
 from metaserver.service.metaserver import ATTACH_SECONDS, FENCE_LOOK_SECONDS, Metaserver
 
 _LOCATIONS_AT_ONCE = 8
@@ -102,7 +102,7 @@ class Attachments:
         )
         if (
             attachment_id >= counters.next_attachment_id
-            or volume_id >= counters.next_volume_id
+            or plain_id(volume_id) >= counters.next_volume_id
             or (volume is not None and epoch >= volume.next_epoch)
         ):
             raise UnavailableError(
@@ -185,25 +185,32 @@ class Attachments:
         known_generation: int = 0,
         goes_on: Callable[[], bool] = lambda: True,
         place: tuple[str, str] | None = None,
+        follows_moves: bool = False,
     ) -> AsyncIterator[EncodedMap]:
         """A new map whenever something that the volume depends on is newer than `known_version`.
 
         A ticket that is older than `issuer` is replaced at once. `goes_on` is asked at each
         wake-up. Raises FencedError at the end of the attachment. The client's `place`, a host and a
-        zone, is recorded once the pool has locality, if the attachment lacks it.
+        zone, is recorded once the pool has locality, if the attachment lacks it. If the client
+        `follows_moves`, the stream ends after the first map of a move, so that the next one can
+        confirm that map (R27).
         """
         await self._replicator.read_barrier()
         self._meta.check_version(known_version)
         needs_ticket = issuer is not None and issuer.generation > known_generation
+        confirmed = known_version if follows_moves else 0
         with (
             self._replicator.watches.volume(volume_id) as changed,
-            self._meta.map_watches.opened(attachment_id),
+            self._meta.map_watches.opened(attachment_id, confirmed),
         ):
             while goes_on():
                 changed.clear()
                 self._replicator.require_leader()
                 volume, attachment = self._still_attached(volume_id, attachment_id, epoch)
                 state = self._replicator.state
+                move = state.transfers.moves.get(volume_id)
+                if follows_moves and move and confirmed < move.transfer_id <= known_version:
+                    return
                 if place and state.pools[volume.pool_id].locality is not Locality.OFF:
                     await self._locate(attachment, *place)
                     place = None

@@ -6,7 +6,7 @@ table that the volume was created with, so most volumes share it. Thread: the as
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from curve_py.access.keyring import Keyring
 from curve_py.access.ticket import issue_ticket
@@ -29,6 +29,7 @@ class EncodedMap:
     ticket: Ticket | None
     exclusive: bool
     distances: bytes  # by store; empty without near reads
+    moving: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,12 +57,15 @@ class Maps:
         """What the holder of `attachment` needs to reach every byte. `issuer` adds a ticket."""
         pool = state.pools[volume.pool_id]
         table = self._table(state, pool, copyset_count(pool, volume))
+        move = state.transfers.moves.get(volume.volume_id)
+        # R27: in the new pool, the old number may still be that of the worker's epoch.
+        epoch = volume.fence.ceiling if move and move.has_switched else attachment.epoch
         volume_map = VolumeMap(
             map_version=state.map_version(volume),
-            volume_id=volume.volume_id,
+            volume_id=volume.data_id,
             placement_id=volume.placement_id,
             size_bytes=volume.size_bytes,
-            epoch=attachment.epoch,
+            epoch=epoch,
             stripe_unit_bytes=volume.stripe_unit_bytes,
             stripe_count=volume.stripe_count,
             region_chunks=volume.region_chunks,
@@ -76,11 +80,12 @@ class Maps:
             volume.volume_id,
             volume_map.map_version,
             encoded,
-            _qos_of(volume),
+            _qos_of(volume, move.move.write_bandwidth if move and move.move else 0),
             ticket,
             # R9: a deposed leader may not know of a later writer. The stores see to earlier ones.
             attachment.mode is AttachMode.EXCLUSIVE and not attachment.was_joined,
             _distances(state, pool, attachment, table),
+            move is not None or not volume.is_active(attachment),
         )
 
     def _table(self, state: MetaState, pool: Pool, count: int) -> _Table:
@@ -113,15 +118,19 @@ def _distances(state: MetaState, pool: Pool, attachment: Attachment, table: _Tab
     return bytes(distance(pool, attachment, chunkservers[each.store_id]) for each in table.stores)
 
 
-def _qos_of(volume: Volume) -> AttachmentQos | None:
+def _qos_of(volume: Volume, move_bandwidth: int) -> AttachmentQos | None:
     """Each attach and detach raises the volume's version, so all clients learn the new counts."""
-    if volume.qos == NO_LIMITS:
+    limits = volume.qos
+    if move_bandwidth:
+        bandwidth = min(move_bandwidth, limits.write_bandwidth or move_bandwidth)
+        limits = replace(limits, write_bandwidth=bandwidth, burst_seconds=0)
+    if limits == NO_LIMITS:
         return None
     # A migrating guest runs on one host at a time, so its two attachments count as one.
     idle_count = len(volume.exclusive_attachments[1:])
     writer_count = sum(each.mode is not AttachMode.READ_ONLY for each in volume.attachments)
     counts = (max(count - idle_count, 1) for count in (len(volume.attachments), writer_count))
-    return AttachmentQos(volume.qos, *counts)
+    return AttachmentQos(limits, *counts)
 
 
 def _make_table(state: MetaState, pool: Pool, count: int) -> _Table:

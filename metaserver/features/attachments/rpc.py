@@ -63,7 +63,7 @@ from metaserver.features.attachments.places import place_of
 from metaserver.features.attachments.records import Attachment, AttachMode, Node
 from metaserver.features.attachments.users import check_unused, end_predecessors
 from metaserver.features.volumes.records import VolumeContent
-from metaserver.service.acting_key import acting_key, own_request_id
+from metaserver.service.acting_key import acting_key, own_pool, own_request_id
 from metaserver.service.cluster_version import too_old
 
 _HOLDER_CHARACTERS_MAX = 256
@@ -126,6 +126,7 @@ def map_message(encoded: EncodedMap) -> pb.VolumeMap:
         ticket=asdict(encoded.ticket) if encoded.ticket else None,
         exclusive=encoded.exclusive,
         distances=encoded.distances,
+        moving=encoded.moving,
     )
 
 
@@ -182,6 +183,7 @@ class AttachmentCalls(Calls):
             gateway_generation=request.gateway_generation if request.gateway else 0,
             migrate=request.migrate and not request.continues_attachment_id,
             knows_exact_size=request.knows_exact_size,
+            predates_moves=state.log_version >= LOG_0_6 and not request.follows_moves,
         )
         _check_place(request)
         host, zone = place_of(self._state, request)
@@ -335,6 +337,7 @@ class AttachmentCalls(Calls):
             request.known_ticket_generation,
             lambda: self._credential.held() is keyring,
             (request.host, request.zone),
+            request.follows_moves and not own_pool(),  # such a key gets no map of another pool
         )
         try:
             async for encoded in maps:

@@ -84,9 +84,7 @@ class Inspections:
             address, store_id = chunkserver.admin_address, chunkserver.store_id
             try:
                 answer.stores.append(
-                    await self._gateway.trace_writes(
-                        address, store_id, volume.volume_id, duration_ms
-                    )
+                    await self._gateway.trace_writes(address, store_id, volume.data_id, duration_ms)
                 )
             except UnreachableError as error:
                 answer.unreachable.append(unreachable_store(chunkserver, error))
@@ -107,7 +105,7 @@ class Inspections:
         # A row of stripes has a chunk in each column; what lies behind the end is empty.
         rows = -(-volume.size_bytes // (CHUNK_BYTES * volume.stripe_count))
         extent = VolumeExtent(
-            volume.volume_id,
+            volume.data_id,
             volume.placement_id,
             rows * volume.stripe_count,
             volume.stripe_count,

@@ -37,7 +37,7 @@ from metaserver.features.snapshots.commands.snapshots import (
 )
 from metaserver.features.snapshots.layer_orders import TRIES, LayerOrders, by_copyset
 from metaserver.features.snapshots.taking import VolumeSnapshots
-from metaserver.features.volumes.records import Volume
+from metaserver.features.volumes.records import Volume, moves_in, plain_id
 from metaserver.service.metaserver import STUCK_REMEDY, Metaserver, error_of
 from metaserver.service.passes import PASS_SECONDS, Pace, for_each, on_change, repeat
 from metaserver.service.unreadable import inherits_lost_sectors
@@ -196,7 +196,7 @@ class Clones:
             leaders = await self._orders.find_leaders(reached - done, TRIES)
             if not leaders:
                 return False
-            items = {copyset_id: [LayerItem(copyset_id, volume_id)] for copyset_id in leaders}
+            items = {copyset_id: [LayerItem(copyset_id, volume.data_id)] for copyset_id in leaders}
             with contextlib.suppress(NoSpaceError):  # it goes on when there is space again
                 done |= (await self._orders.send_once(leaders, LayerStep.FLATTEN, items)).applied
             if not reached <= done:
@@ -222,6 +222,8 @@ class Clones:
         state, facts = self._state, hidden.snapshot
         if facts is None or state.is_busy(hidden.volume_id):  # ImageCopies owns hidden volumes
             return False
+        if moves_in(hidden.volume_id):  # a twin stays for as long as its original does
+            return plain_id(hidden.volume_id) not in state.volumes
         if hidden.copy_of:
             return not is_needed(state, hidden)
         has_clone = load_of(state, hidden) > 1

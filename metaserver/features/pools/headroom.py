@@ -50,7 +50,7 @@ class Headroom:
             try:
                 usable_bytes.append(
                     await self._gateway.open_headroom(
-                        each.admin_address, each.store_id, volume.volume_id, seconds, automatic
+                        each.admin_address, each.store_id, volume.data_id, seconds, automatic
                     )
                 )
             except UnreachableError as error:

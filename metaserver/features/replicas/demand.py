@@ -142,7 +142,7 @@ def _sample_of(
     stores = [state.chunkservers[store_id] for store_id in copyset.replicas]
     costs, total = dict.fromkeys(copyset.replicas, 0.0), 0.0
     for row in rows:
-        attachment = attachment_at(state.volumes.get(row.volume_id), row.epoch)
+        attachment = attachment_at(state.stored_as(row.volume_id), row.epoch)
         if attachment is None:
             total += row.reads + row.writes
         elif not _is_background(state, attachment):

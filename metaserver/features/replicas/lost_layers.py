@@ -20,6 +20,7 @@ from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.features.clones.commands.clones import branch_items
 from metaserver.features.snapshots.commands.snapshots import MarkSnapshotDamaged
 from metaserver.features.snapshots.layer_orders import by_copyset
+from metaserver.features.volumes.records import plain_id
 from metaserver.service.passes import in_slices
 from metaserver.service.replicator import Replicator
 
@@ -74,7 +75,7 @@ class LostLayers:
                 branches += (i for i in branch_items(state, volume) if i.copyset_id in wanted)
             if volume.snapshot and not (volume.is_pending or volume.snapshot.damaged):
                 reached = wanted.intersection(c.copyset_id for c in reached_copysets(state, volume))
-                cuts += (LayerItem(copyset_id, 0, volume.volume_id) for copyset_id in reached)
+                cuts += (LayerItem(copyset_id, 0, volume.data_id) for copyset_id in reached)
         return by_copyset(branches), by_copyset(cuts)
 
     async def _repair(
@@ -91,7 +92,8 @@ class LostLayers:
             if cut.snapshot_id not in serials:
                 about = {"snapshot": cut.snapshot_id, "copyset": copyset_id}
                 _log.warning("a snapshot has lost its cut", extra=about)
-                await self._replicator.submit(MarkSnapshotDamaged(cut.snapshot_id))
+                if snapshot := self._replicator.state.stored_as(cut.snapshot_id):
+                    await self._replicator.submit(MarkSnapshotDamaged(snapshot.volume_id))
         # Branches come before deletions, because a branch may need a snapshot that was deleted.
         for branch in branches:
             is_lost = serials.get(branch.volume_id, 0) < branch.serial
@@ -103,7 +105,7 @@ class LostLayers:
         first_id = state.restoration.first_volume_id if state.restoration else 0
         accounted_ids = range(first_id, state.counters.next_volume_id)
         for volume_id in sorted(known_ids):
-            if volume_id not in state.volumes and volume_id in accounted_ids:
+            if not state.stored_as(volume_id) and plain_id(volume_id) in accounted_ids:
                 outcome = await self._gateway.delete_volume(
                     store.admin_address, store.store_id, volume_id, [copyset_id]
                 )

@@ -154,7 +154,7 @@ class WriteOffs:
             each
             async for each in in_slices(self._state.volumes.values(), 5000)
             if each.pool_id == pool_id and each.fence_seq
-            if any(each.volume_id not in ids for ids in told.values())
+            if any(each.data_id not in ids for ids in told.values())
         ]
         try:
             for first in range(0, len(volumes), _VOLUMES_AT_ONCE):
@@ -169,7 +169,7 @@ class WriteOffs:
         through = False
         for copyset_id, ids in told.items():
             is_current = self._told.get(copyset_id) is ids
-            if not (is_current and all(each.volume_id in ids for each in volumes)):
+            if not (is_current and all(each.data_id in ids for each in volumes)):
                 self._wait(copyset_id, "it has not taken all fences yet")
                 continue
             await self._open(copyset_id)
@@ -192,7 +192,7 @@ class WriteOffs:
         """Its fence, to those that need it and have not got it. Where the first one of a volume
         finds no room nobody has to be shut out; its next attach waits for it.
         """
-        untold = [c for c in copyset_ids if volume.volume_id not in self._told.get(c, ())]
+        untold = [c for c in copyset_ids if volume.data_id not in self._told.get(c, ())]
         if not untold:
             return
         # R12: a resize itself sends the fence to a copyset that the volume does not reach yet.
@@ -205,7 +205,7 @@ class WriteOffs:
                 outcome = await self._gateway.fence_volume(
                     self._state.chunkservers[leader].admin_address,
                     leader,
-                    volume.volume_id,
+                    volume.data_id,
                     (fence.floor, fence.ceiling, fence.revoked),
                     untold,
                 )
@@ -215,7 +215,7 @@ class WriteOffs:
         if now is None or not now.was_active:
             untold += no_space
         for copyset_id in untold + unreached:
-            self._told.setdefault(copyset_id, set()).add(volume.volume_id)
+            self._told.setdefault(copyset_id, set()).add(volume.data_id)
 
     async def _open(self, copyset_id: int) -> None:
         """Whoever does not hear it lets clients in some seconds later."""

@@ -143,7 +143,7 @@ class LayerOrders:
                 for snapshot in snapshots:
                     state = self._replicator.state
                     batch[snapshot.volume_id] = [
-                        LayerItem(copyset.copyset_id, 0, each.volume_id)
+                        LayerItem(copyset.copyset_id, 0, each.data_id)
                         for each in placements_of(state, snapshot)
                         for copyset in reached_copysets(state, each)
                     ]

@@ -33,7 +33,7 @@ from metaserver.features.snapshots.commands.snapshots import (
 )
 from metaserver.features.snapshots.layer_orders import Items, LayerOrders, by_copyset
 from metaserver.features.snapshots.records import SnapshotsTaken
-from metaserver.features.volumes.records import Volume, facts_of
+from metaserver.features.volumes.records import Volume, data_id, facts_of, plain_id
 from metaserver.service.metaserver import STUCK_REMEDY, Metaserver, error_of
 from metaserver.service.passes import Pace, on_change, repeat
 from metaserver.service.sync_orders import SYNC_SECONDS
@@ -89,16 +89,20 @@ class VolumeSnapshots:
         wanted: BeginSnapshots,
         seconds: float,
         holdup: Holdup | None = None,
+        *,
+        syncs: bool = True,
     ) -> tuple[int, ...]:
         """Returns the ids of the finished snapshots. `attempt` and `at_ms` of `wanted` are chosen
-        here. Raises CurveError, which `holdup` then explains.
+        here. With `syncs`, the nodes first write out the caches of the volumes' file systems.
+        Raises CurveError, which `holdup` then explains.
         """
         holdup, hold_ms = holdup or Holdup(), HOLD_MS_MIN
         try:
             async with asyncio.timeout(seconds):
                 if request_id not in self._replicator.state.remembered:
                     await self._make_room(wanted, holdup)
-                    await self._sync(wanted, min(SYNC_SECONDS, 0.6 * seconds))
+                    if syncs:
+                        await self._sync(wanted, min(SYNC_SECONDS, 0.6 * seconds))
                 while request_id not in (await self._replicator.read_barrier()).remembered:
                     leaders, trip_ms = await self._prepare(wanted, holdup)
                     hold_ms = min(max(hold_ms, _TRIPS_PER_HOLD * trip_ms), HOLD_MS_MAX)
@@ -178,7 +182,7 @@ class VolumeSnapshots:
                 return ()
             result = await self._replicator.submit(FinishSnapshots(request_id, attempt))
             if isinstance(result, SnapshotsTaken):
-                for volume_id in {item.volume_id for each in items.values() for item in each}:
+                for volume_id in {plain_id(i.volume_id) for each in items.values() for i in each}:
                     self.chains.note(volume_id)
                 return result.snapshot_ids
             assert isinstance(result, Postponed) or request_id in self._replicator.state.remembered
@@ -189,9 +193,10 @@ class VolumeSnapshots:
 
     def _cuts_of(self, snapshots: Iterable[Volume]) -> Items:
         return by_copyset(
-            LayerItem(copyset.copyset_id, facts.volume_id, snapshot.volume_id, facts.serial)
+            LayerItem(copyset.copyset_id, owner_id, snapshot.data_id, facts.serial)
             for snapshot in snapshots
             for facts in [facts_of(snapshot)]
+            for owner_id in [data_id(facts.volume_id, snapshot.moves)]
             for copyset in reached_copysets(self._replicator.state, snapshot)
         )
 

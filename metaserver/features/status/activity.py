@@ -61,16 +61,21 @@ class ActivityMeter:
             if clock.monotonic() >= self._fresh_until:
                 await self._read()
         last, state = self._last, self._replicator.state
-        ranks = sorted(self._ranks[i] for i in volume_ids if i in self._ranks)
+        data_ids = (state.volumes[i].data_id for i in volume_ids if i in state.volumes)
+        ranks = sorted(self._ranks[i] for i in data_ids if i in self._ranks)
         named = (
-            pb.VolumeActivity(volume_id=each.volume_id, name=volume.name, rates=each.rates)
+            pb.VolumeActivity(volume_id=volume.volume_id, name=volume.name, rates=each.rates)
             for each in ((last.volumes[rank] for rank in ranks) if volume_ids else last.volumes)
-            if (volume := state.find_volume("", each.volume_id))
+            if (volume := state.stored_as(each.volume_id))
+            and volume.owns_name
             and not volume.hidden
-            and is_visible(state, each.volume_id)
+            and is_visible(state, volume.volume_id)
         )
         volumes = list(islice(named, limit))
         return pb.Activity(at_ms=last.at_ms, total=last.total, volumes=volumes, stores=last.stores)
+
+    async def has_io(self, volume_id: int) -> bool:
+        return bool((await self.get([volume_id], 1)).volumes)
 
     async def _read(self) -> None:
         counters = await self._take_all()
@@ -103,7 +108,7 @@ class ActivityMeter:
 
 def _is_near(state: MetaState, store_id: bytes, row: pb.VolumeIo) -> bool | None:
     """None if the pool has no locality, or the attachment has ended."""
-    volume = state.volumes.get(row.volume_id)
+    volume = state.stored_as(row.volume_id)
     if volume is None or (pool := state.pools[volume.pool_id]).locality is Locality.OFF:
         return None
     if (attachment := attachment_at(volume, row.epoch)) is None:

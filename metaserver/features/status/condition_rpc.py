@@ -61,7 +61,7 @@ class ConditionCalls(Calls):
         degraded, full, space = await asyncio.gather(
             asyncio.to_thread(degraded_copysets, tables, heard),
             asyncio.to_thread(full_copysets, tables, heard),
-            self._space(asked, [each.volume_id for each in volumes]),
+            self._space(asked, volumes),
         )
         troubled_pools = {copyset_id >> 32 for copyset_id in (*degraded, *full)}
         stalled = {volume_id for volume_id, _ in self._meta.health.stalls.current()}
@@ -96,18 +96,25 @@ class ConditionCalls(Calls):
                 )
         return answer
 
+    async def used_bytes(self, volume_id: int) -> int:
+        """0 if no store has answered."""
+        request = pb.GetVolumeConditionsRequest(volume_ids=[volume_id])
+        answer = await self.GetVolumeConditions(request, None)
+        return sum(each.used_bytes for each in answer.volumes)
+
     async def _space(
-        self, store_ids: set[bytes], volume_ids: list[int]
+        self, store_ids: set[bytes], volumes: list[Volume]
     ) -> Mapping[bytes, Mapping[int, int]]:
         """The bytes of each volume, for the stores that have answered."""
         found: dict[bytes, dict[int, int]] = {}
+        volume_ids = [each.volume_id for each in volumes]
 
         async def ask(store_id: bytes) -> None:
             store = self._state.chunkservers.get(store_id)
             if store and self._meta.health.state_of(store_id) is StoreState.UP:
                 with contextlib.suppress(UnreachableError):
                     if sizes := await self._meta.gateway.volumes_bytes(
-                        store.admin_address, store_id, volume_ids
+                        store.admin_address, store_id, [each.data_id for each in volumes]
                     ):
                         found[store_id] = dict(zip(volume_ids, sizes, strict=True))
 

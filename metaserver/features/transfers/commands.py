@@ -55,6 +55,8 @@ def report_transfer(state: MetaState, command: ReportTransfer) -> Done:
     transfer = state.transfers.open.get(command.transfer_id)
     if transfer is None or not transfer.is_active or transfer.run != command.run:
         return Done(changed=False)
+    if transfer.move and (transfer.has_switched or not command.progress.error):
+        return Done(changed=False)  # only the leader finishes a move
     transfer = replace(transfer, progress=command.progress)
     if not command.ended:
         state.put_transfer(transfer)
@@ -121,6 +123,14 @@ def cancel_transfer(state: MetaState, command: CancelTransfer) -> TransferChange
             f"Task {transfer.transfer_id} runs mirror '{transfer.name}'.",
             f"End it with `curve mirror disable {transfer.name}`.",
         )
+    if transfer.has_switched:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Volume '{transfer.name}' is in its new pool already.",
+            f"Wait for the task, and move it back: curve task wait {transfer.transfer_id}",
+        )
+    if transfer.move:  # a reason stays only if the cluster cancels it
+        transfer = replace(transfer, progress=replace(transfer.progress, error="", remedy=""))
     is_unread = command.readers_fenced and not state.lineage.child_count(transfer.base_id)
     if transfer.base_id and not is_unread:
         raise RefusedError(
@@ -160,7 +170,7 @@ def need_open(state: MetaState, transfer_id: int) -> Transfer:
     if transfer_id not in state.transfers.open:
         raise RefusedError(
             Reason.NOT_FOUND,
-            f"There is no unfinished backup or load with the id {transfer_id}.",
+            f"There is no unfinished backup, load or move with the id {transfer_id}.",
             "See: curve task list",
         )
     return state.transfers.open[transfer_id]

@@ -93,6 +93,8 @@ def assignment_message(
         verify=transfer.verify,
         loaded_bytes=transfer.progress.loaded_bytes,
     )
+    if transfer.move:
+        return message
     secrets = unseal(credential, remote.secrets)
     if remote.repository:
         named = repositories.need_repository(state, remote.repository)

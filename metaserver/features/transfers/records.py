@@ -1,4 +1,4 @@
-"""The records of backups and loads, and the table that holds them."""
+"""The records of backups, loads and moves, and the table that holds them."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ class TransferKind(StrEnum):
     LOAD = "load"
     METADATA = "metadata"
     MIRROR = "mirror"  # users see its mirror instead
+    MOVE = "move"  # of a volume to another pool
 
 
 class TransferState(StrEnum):
@@ -86,6 +87,26 @@ class Progress:
 NO_PROGRESS = Progress()
 
 
+class PoolMoveStep(StrEnum):
+    COPYING = "copying"
+    FROZEN = "frozen"  # no client is admitted, and the last changes are copied
+    SWITCHED = "switched"  # the volume is in its new pool, and waits for its deletion in the old
+
+
+@dataclass(frozen=True, slots=True)
+class PoolMove:
+    """How far a volume has come on its way to another pool (domain/pool_moves.py)."""
+
+    pool_name: str
+    target_id: int
+    step: PoolMoveStep = PoolMoveStep.COPYING
+    copied_id: int = 0  # the snapshot that the target equals, but for the present copy
+    offset_bytes: int = 0  # the present copy is complete below it
+    copied_bytes: int = 0  # in all
+    write_bandwidth: int = 0  # not 0: a limit for the volume's clients
+    left_id: int = 0  # after the switch: the volume's data id in its old pool
+
+
 @dataclass(frozen=True, slots=True)
 class Transfer:
     transfer_id: int
@@ -104,6 +125,19 @@ class Transfer:
     progress: Progress = NO_PROGRESS
     ended_at_ms: int = 0
     verify: bool = False  # of a policy's backup
+    move: PoolMove | None = None
+
+    @property
+    def has_switched(self) -> bool:
+        return self.move is not None and self.move.step is PoolMoveStep.SWITCHED
+
+    @property
+    def used_ids(self) -> set[int]:
+        """The volumes and snapshots that it needs; 0 stands for the metadata."""
+        if self.kind is TransferKind.MIRROR:
+            return set()
+        others = (self.move.target_id, self.move.copied_id) if self.move else ()
+        return {self.volume_id, *filter(None, (self.snapshot_id, *others))}
 
     @property
     def is_active(self) -> bool:
@@ -148,7 +182,8 @@ class TransferTable:
     def __init__(self) -> None:
         self.open: dict[int, Transfer] = {}  # active or failed, oldest first
         self.ended: dict[int, Transfer] = {}  # the last ones
-        self.loads: dict[int, Transfer] = {}  # the open ones by their base; derived, like the next
+        self.loads: dict[int, Transfer] = {}  # the open ones by their base; derived, like the rest
+        self.moves: dict[int, Transfer] = {}  # the open ones by their volume
         self._of_volume: dict[int, set[int]] = {}
 
     def get(self, transfer_id: int) -> Transfer | None:
@@ -166,22 +201,23 @@ class TransferTable:
 
     def put(self, transfer: Transfer) -> None:
         number = transfer.transfer_id
-        volume_ids = {transfer.volume_id, transfer.snapshot_id or transfer.volume_id}
-        if transfer.kind is TransferKind.MIRROR:
-            volume_ids.clear()
+        for volume_id in self.open[number].used_ids if number in self.open else ():
+            self._of_volume[volume_id].remove(number)
+            if not self._of_volume[volume_id]:
+                del self._of_volume[volume_id]
         if transfer.state in (TransferState.ACTIVE, TransferState.FAILED):
             self.open[number] = transfer
             if transfer.base_id:
                 self.loads[transfer.base_id] = transfer
-            for volume_id in volume_ids:
+            if transfer.move:
+                self.moves[transfer.volume_id] = transfer
+            for volume_id in transfer.used_ids:
                 self._of_volume.setdefault(volume_id, set()).add(number)
             return
-        if self.open.pop(number, None):
+        if before := self.open.pop(number, None):
             self.loads.pop(transfer.base_id, None)
-            for volume_id in volume_ids:
-                self._of_volume[volume_id].remove(number)
-                if not self._of_volume[volume_id]:
-                    del self._of_volume[volume_id]
+            if before.move:
+                del self.moves[before.volume_id]
         if transfer.kind is not TransferKind.MIRROR:
             self.ended[number] = transfer
         if len(self.ended) > ENDED_MAX:

@@ -57,15 +57,20 @@ def room_bytes(state: MetaState, health: Health, pool: Pool) -> int | None:
     return min(_rooms(state, health, pool), default=None)
 
 
-def check_fits(state: MetaState, health: Health, pool: Pool, data_bytes: int) -> None:
-    """Raises NoSpaceError only if no distribution over the stores would do."""
+def check_fits(
+    state: MetaState, health: Health, pool: Pool, data_bytes: int, moved_name: str = ""
+) -> None:
+    """For a load, or for the move of this volume. Raises NoSpaceError only if no distribution over
+    the stores would do.
+    """
     rooms = _rooms(state, health, pool)
     silent_count = len(state.disks_for(pool)) - len(rooms)
     free_bytes = (sum(rooms) + max(0, silent_count) * max(rooms, default=0)) // pool.replica_count
     if rooms and data_bytes > free_bytes:
+        source, task = (f"'{moved_name}'", "move") if moved_name else ("The source", "load")
         raise NoSpaceError(
-            f"The source has {format_size(data_bytes)} of data, which do not fit into the "
-            f"{format_size(free_bytes)} that pool '{pool.name}' has free for a load.",
-            "Free space, add chunkservers, or choose another pool. `curve backup restore --output` "
-            "writes a file instead.",
+            f"{source} has {format_size(data_bytes)} of data, which do not fit into the "
+            f"{format_size(free_bytes)} that pool '{pool.name}' has free for a {task}.",
+            "Free space, add chunkservers, or choose another pool."
+            + " `curve backup restore --output` writes a file instead." * (not moved_name),
         )

@@ -103,7 +103,8 @@ class TransferCalls(Calls):
         transfer = self._state.transfers.get(transfer_id)
         if transfer is None:
             raise NotFoundError(
-                f"There is no backup or load with the id {transfer_id}.", "See: curve task list"
+                f"There is no backup, load or move with the id {transfer_id}.",
+                "See: curve task list",
             )
         return transfer_message(self._workers, transfer)
 
@@ -122,7 +123,7 @@ class TransferCalls(Calls):
         # Under another worker's name, a key would get that worker's tasks with their credentials.
         name = f"{request.worker} (key {key.name})" if (key := acting_key.get()) else request.worker
         orders = await self._workers.heartbeat(
-            Worker(name, request.backups_max, request.local_transfer_id),
+            Worker(name, request.backups_max, request.local_transfer_id, request.moves_max),
             [report_of(each) for each in request.reports],
             request.leaving,
         )

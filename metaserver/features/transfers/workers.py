@@ -61,6 +61,7 @@ class Worker:
     name: str
     backups_max: int
     local_transfer_id: int  # not 0: it is a client that loads a source of its own
+    moves_max: int = 0
     heard_at: float = field(default_factory=clock.monotonic)
 
 
@@ -127,6 +128,10 @@ class Workers:
             start = by_place("Start curve-worker.", "See the events of the workers' Pods.")
             remedy = "See the metaserver's log." if self._start_worker else start
             return "waiting", "", _with_error(run.progress, "No worker runs.", remedy)
+        is_too_new = transfer.move and not any(w.moves_max for w in self._general_workers())
+        if is_too_new and self._is_unserved(run, self._worker_left_at):
+            message = "The workers are too old to move volumes."
+            return "waiting", "", _with_error(run.progress, message, "Upgrade them.")
         return "queued", "", run.progress
 
     def _run_of(self, transfer: Transfer) -> _Run:
@@ -208,12 +213,15 @@ class Workers:
         return orders
 
     def rooms(self, transfer_ids: Iterable[int]) -> dict[int, int]:
-        """For those that are loads or standbys, their equal shares of the room in their pools."""
+        """For those that write into pools, their equal shares of the room there."""
         state, ids = self._state, set(transfer_ids)
         if clock.monotonic() >= self._rooms_due:
             loads: dict[int, list[int]] = {}
             for load in (each for each in state.transfers.loads.values() if each.is_active):
                 loads.setdefault(state.volumes[load.base_id].pool_id, []).append(load.transfer_id)
+            for move, _ in self._active(i for held in self._held.values() for i in held):
+                if move.move and (target := state.volumes.get(move.move.target_id)):
+                    loads.setdefault(target.pool_id, []).append(move.transfer_id)
             idle: dict[int, list[int]] = {}  # a standby needs its figure before a round begins
             for mirror in (each for each in state.mirrors.values() if not each.is_sending):
                 pool_ids = {
@@ -296,6 +304,8 @@ class Workers:
         """The workers that have room for a transfer of that kind, and how many each runs."""
 
         def has_place(each: Worker) -> bool:
+            if kind is TransferKind.MOVE:
+                return busy[each.name] < each.moves_max
             if kind is not TransferKind.BACKUP:
                 return True
             return busy[each.name] < each.backups_max and held[each.name] < _BACKUPS_HELD_MAX

@@ -22,6 +22,7 @@ from metaserver.domain.state import Changes, MetaState
 from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.features.volumes.commands.lifecycle import ConfirmDeleted
 from metaserver.features.volumes.pruning import Pruning
+from metaserver.features.volumes.records import Deletion, plain_id
 from metaserver.service.commander import Round, order
 from metaserver.service.health import Health
 from metaserver.service.passes import for_each
@@ -67,6 +68,36 @@ class Turns:
         waiting[volume_id] = sum(1 << (copyset_id & 0xFFFFFFFF) for copyset_id in missing)
 
 
+def _reached(state: MetaState, deletion: Deletion) -> list[int]:
+    pool = state.pools[deletion.pool_id]
+    return [pool.pool_id << 32 | i for i in deletion.reached or range(pool.usable_count)]
+
+
+async def retire(
+    replicator: Replicator,
+    gateway: ChunkserverGateway,
+    health: Health,
+    deletion: Deletion,
+    copyset_ids: Iterable[int] = (),
+) -> set[int]:
+    """Sends the deletion to these copysets, or else to all that the volume reached. Returns those
+    that have not confirmed it, after each of their replicas was asked.
+    """
+    state, volume_id = replicator.state, deletion.volume_id
+
+    async def send(chunkserver: Chunkserver, asked: list[int]) -> CopysetOutcome:
+        address, store_id = chunkserver.admin_address, chunkserver.store_id
+        return await gateway.delete_volume(address, store_id, volume_id, asked)
+
+    def still_wanted() -> bool:
+        return volume_id in replicator.state.deletions
+
+    round_ = Round([state.copysets[i] for i in copyset_ids or _reached(state, deletion)], health)
+    tries = state.pools[deletion.pool_id].replica_count + 1
+    await order(lambda: replicator.state, round_, send, still_wanted, tries)
+    return set(round_.pending_ids())
+
+
 class Deletions:
     def __init__(
         self, replicator: Replicator, gateway: ChunkserverGateway, health: Health, pruning: Pruning
@@ -93,29 +124,21 @@ class Deletions:
         deletion = state.deletions.get(volume_id)
         if deletion is None or not state.pools[deletion.pool_id].is_ready:
             return False
-
-        async def send(chunkserver: Chunkserver, copyset_ids: list[int]) -> CopysetOutcome:
-            return await self._gateway.delete_volume(
-                chunkserver.admin_address, chunkserver.store_id, volume_id, copyset_ids
-            )
-
-        def still_wanted() -> bool:
-            return volume_id in self._replicator.state.deletions
-
         pool = state.pools[deletion.pool_id]
-        indexes = deletion.reached or range(pool.usable_count)
-        missing = turns.missing(pool.pool_id, volume_id, (pool.pool_id << 32 | i for i in indexes))
-        round_ = Round([state.copysets[copyset_id] for copyset_id in missing], self._health)
-        tries = pool.replica_count + 1  # of each copyset every replica is asked
-        if await order(lambda: self._replicator.state, round_, send, still_wanted, tries):
-            if len(indexes) < pool.usable_count:  # `spread` tells the others, and confirms it
+        reached = _reached(state, deletion)
+        asked = missing = turns.missing(pool.pool_id, volume_id, reached)
+        earlier = (i for i in deletion.after if i in state.deletions)
+        if self._health.deleted_in_reach.issuperset(earlier):
+            missing = await retire(self._replicator, self._gateway, self._health, deletion, asked)
+        if not missing:
+            if len(reached) < pool.usable_count:  # `spread` tells the others, and confirms it
                 self._health.deleted_in_reach.add(volume_id)
-                self._replicator.watches.notify(Changes(volumes={volume_id}))
+                self._replicator.watches.notify(Changes(volumes={plain_id(volume_id)}))
             else:
                 await self._confirm(volume_id)
             return True
-        turns.give_way(pool.pool_id, volume_id, round_.pending_ids())
-        return round_.pending < len(missing)
+        turns.give_way(pool.pool_id, volume_id, missing)
+        return len(missing) < len(asked)
 
     async def _confirm(self, volume_id: int) -> None:
         if deletion := self._replicator.state.deletions.get(volume_id):

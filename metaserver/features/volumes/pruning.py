@@ -20,7 +20,7 @@ from metaserver.domain.reach import home_copyset_id
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.features.chunkservers.records import Chunkserver
-from metaserver.features.volumes.records import Deletion
+from metaserver.features.volumes.records import Deletion, moves_in
 from metaserver.service.commander import Round, order
 from metaserver.service.health import Health
 from metaserver.service.passes import Pace, in_slices, repeat
@@ -92,6 +92,8 @@ class Pruning:
         volume_ids = state.snapshots.under(By.POOL_VOLUME, By.POOL_TRASH, By.POOL_HIDDEN)
         records = map(state.volumes.__getitem__, state.snapshots.damaged.union(volume_ids))
         async for volume in in_slices(records):
+            if moves_in(volume.data_id):  # it has had a fence or a layer from the start
+                continue
             if not volume.snapshot or volume.snapshot.damaged:  # other snapshots have their layers
                 live[home_copyset_id(state.pools[volume.pool_id], volume)].append(volume.volume_id)
         remaining, unfinished = iter(due), _Unfinished()
@@ -130,7 +132,7 @@ class Pruning:
 
         async def send(store: Chunkserver, _: list[int]) -> CopysetOutcome:
             nonlocal is_listed
-            alive = [i for i in live_ids if i in state.volumes]
+            alive = [i for i in live_ids if state.stored_as(i)]
             dead = unfinished.of(state, copyset_id)
             listing = IdListing(state.counters.version, dead, alive, last_id)
             outcome = await self._gateway.prune(

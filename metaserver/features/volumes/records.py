@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from curve_py.qos import NO_LIMITS, QosLimits
@@ -12,6 +12,23 @@ from metaserver.features.attachments.records import Attachment, AttachMode, Fenc
 from metaserver.features.mirrors.records import FormerPlace, MirrorPlace
 from metaserver.features.shares.records import Share
 from metaserver.features.snapshots.records import Schedule, Snapshot
+
+# The stores know a volume or a snapshot by its *data id*. A deleted id never returns, so each move
+# to another pool needs a new one: the id, with the number of that move in its upper bits (R27).
+_ID_BITS = 53
+MOVES_MAX = 1023
+
+
+def data_id(volume_id: int, moves: int) -> int:
+    return volume_id | moves << _ID_BITS
+
+
+def plain_id(stored_id: int) -> int:
+    return stored_id & (1 << _ID_BITS) - 1
+
+
+def moves_in(stored_id: int) -> int:
+    return stored_id >> _ID_BITS
 
 
 class VolumeContent(StrEnum):
@@ -90,6 +107,30 @@ class Volume:
     former: FormerPlace | None = None
     uncovered: tuple[str, ...] = ()  # the policies that select it, but cannot give it a schedule
     last_backup: LastBackup | None = None  # since version 11 of the log
+    moves: int = 0  # the number in its data id; records that share layers have the same
+    moves_tried: int = 0  # the number of its own last move, which may have been cancelled
+
+    @property
+    def data_id(self) -> int:
+        return data_id(self.volume_id, self.moves)
+
+    @property
+    def last_move(self) -> int:
+        return max(self.moves, self.moves_tried)
+
+    def moved_to(self, place: Volume) -> Volume:
+        """With the data id and the placement of that record. No branch is repeated there."""
+        return replace(
+            self,
+            pool_id=place.pool_id,
+            placement_id=place.placement_id,
+            copyset_count=place.copyset_count,
+            moves=moves_in(place.data_id),
+            branch=replace(self.branch, serial=0) if self.branch and self.branch.loads else None,
+            source_id=0,
+            source_name="",
+            flattening=False,
+        )
 
     @property
     def is_plain(self) -> bool:
@@ -153,10 +194,11 @@ class Volume:
 class Deletion:
     """A deleted volume of which some copyset has not yet confirmed the fence at infinity."""
 
-    volume_id: int
+    volume_id: int  # its data id
     pool_id: int
     name: str
     reached: tuple[int, ...] = ()  # indexes of the copysets that it reached; empty: perhaps all
+    after: tuple[int, ...] = ()  # deletions that must reach their copysets first (R27)
 
 
 @dataclass(frozen=True, slots=True)

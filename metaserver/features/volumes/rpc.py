@@ -216,7 +216,7 @@ class VolumeCalls(Calls):
         async def ask(store_id: bytes) -> int | None:
             address = state.chunkservers[store_id].admin_address
             try:
-                return await self._meta.gateway.volume_bytes(address, store_id, volume.volume_id)
+                return await self._meta.gateway.volume_bytes(address, store_id, volume.data_id)
             except UnreachableError:
                 return None
 

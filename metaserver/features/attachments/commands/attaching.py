@@ -24,7 +24,7 @@ from metaserver.domain.fencing import (
     without_attachments,
 )
 from metaserver.domain.key_scope import ANOTHER_KEY, forbid, granted_modes, holds, named_attachment
-from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_4, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_4, LOG_0_6, since
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.state import MetaState, Remembered
 from metaserver.domain.touches import VOLUME, VOLUME_ID
@@ -96,12 +96,14 @@ def _needs(task: Transfer, volume: Volume) -> bool:
     """An incremental backup also opens an earlier snapshot of the same volume."""
     if task.kind is TransferKind.BACKUP and volume.snapshot:
         return volume.snapshot.volume_id == task.volume_id
-    return volume.volume_id in (task.base_id, task.snapshot_id)
+    target_id = task.move.target_id if task.move else task.base_id
+    return volume.volume_id in (target_id, task.snapshot_id)
 
 
 # --- Commands -------------------------------------------------------------------------------------
 
 
+@since(LOG_0_6, "predates_moves")
 @since(LOG_0_4, "knows_exact_size", "host", "zone")
 @since(LOG_0_3, "migrate")
 @since(LOG_0_2, "gateway", "gateway_generation", "key")
@@ -127,14 +129,17 @@ class AttachVolume(Command[Attached]):
     knows_exact_size: bool = False
     host: str = ""
     zone: str = ""
+    predates_moves: bool = False  # its client would compare snapshots by their plain ids
 
     def signed_by(self, key_name: str) -> Self:
         return replace(self, key=key_name)
 
 
 def _is_routine(state: MetaState, volume: Volume | None, holder: str) -> bool:
-    """A mirror or a backup has events of its own, to which its attachments add nothing."""
+    """A mirror, a backup or a move has events of its own, to which its attachments add nothing."""
     tasks = state.transfers.of(volume.snapshot.volume_id) if volume and volume.snapshot else ()
+    if volume and volume.hidden and not volume.snapshot:
+        tasks = state.transfers.of(volume.volume_id)
     holders = (each.holder for each in tasks)
     return mirrors.is_worker(holder) or holder in holders
 
@@ -163,7 +168,15 @@ def attach_volume(state: MetaState, command: AttachVolume) -> Attached:
             f"{command.holder} is too old for.",
             "Upgrade that program to version 0.4.0 or later.",
         )
+    if volume.moves and command.predates_moves:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"The data of '{volume.name}' has moved between pools, which {command.holder} is too "
+            "old for.",
+            "Upgrade that program to version 0.6.0 or later.",
+        )
     fenced, displaced = _put_out(state, volume, command)
+    state.postpone_if_paused(volume)
     if volume.is_branching:
         state.postpone_if_busy(volume)
     remaining = tuple(a for a in volume.attachments if a not in fenced)

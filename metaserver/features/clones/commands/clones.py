@@ -41,6 +41,7 @@ from metaserver.features.volumes.records import (
     Volume,
     check_intact,
     check_not_standby,
+    data_id,
     facts_of,
     freeing,
 )
@@ -283,8 +284,8 @@ def branch_items(state: MetaState, volume: Volume) -> list[LayerItem]:
     return [
         LayerItem(
             i,
-            volume.volume_id,
-            branch.snapshot_id if i in with_snapshot else 0,
+            volume.data_id,
+            data_id(branch.snapshot_id, volume.moves) if i in with_snapshot else 0,
             branch.serial,
             base_chunks,
         )

@@ -46,8 +46,10 @@ def end_attachments(state: MetaState, survey: Survey, numbers: Numbers, unread: 
 
 def in_use(state: MetaState, survey: Survey) -> Iterator[Difference]:
     """The volumes whose fences admitted a client, by a survey from before the restore's fence."""
-    for volume_id, volume in state.volumes.items():
-        fences = (contents.fences.get(volume_id) for contents in survey.traces(volume_id).values())
+    for volume in state.volumes.values():
+        fences = (
+            each.fences.get(volume.data_id) for each in survey.traces(volume.data_id).values()
+        )
         if not volume.hidden and any(f and len(f.revoked) <= f.ceiling - f.floor for f in fences):
             text = f"'{volume.name}' may be in use. The restore fences its clients."
             yield Difference("fenced", volume.name, text)

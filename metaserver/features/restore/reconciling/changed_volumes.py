@@ -14,8 +14,9 @@ from curve_py.sizes import format_size
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
-from metaserver.domain.survey import SeenLayer, Survey
+from metaserver.domain.survey import SeenLayer
 from metaserver.features.restore.reconciling.layouts import size_covering, size_with
+from metaserver.features.restore.reconciling.sides import Sides
 from metaserver.features.restore.records import Difference
 from metaserver.features.volumes.records import Deletion, Volume, VolumeContent, facts_of
 
@@ -24,7 +25,7 @@ class ChangedVolumes:
     """Changes the state in place, once."""
 
     def __init__(
-        self, state: MetaState, survey: Survey, unread: Set[int], backup_version: int
+        self, state: MetaState, survey: Sides, unread: Set[int], backup_version: int
     ) -> None:
         self._state, self._survey = state, survey
         self._unread = unread
@@ -53,7 +54,8 @@ class ChangedVolumes:
     def _delete(self) -> Iterator[Difference]:
         state, survey = self._state, self._survey
         for volume_id in filter(survey.is_deleted, survey.volume_ids()):
-            state.put_deletion(Deletion(volume_id, survey.pool_of(volume_id), str(volume_id)))
+            stored_id = survey.data_id(volume_id)
+            state.put_deletion(Deletion(stored_id, survey.pool_of(volume_id), str(volume_id)))
         for volume in [v for v in state.volumes.values() if survey.is_deleted(v.volume_id)]:
             self._remove(volume)
             if volume.is_plain or volume.is_listed_snapshot:
@@ -62,7 +64,7 @@ class ChangedVolumes:
     def _remove(self, volume: Volume) -> None:
         """The whole pool gets the deletion, because the volume may have grown before it."""
         self._state.drop_volume(volume)
-        self._state.put_deletion(Deletion(volume.volume_id, volume.pool_id, volume.name))
+        self._state.put_deletion(Deletion(volume.data_id, volume.pool_id, volume.name))
 
     def _settle_pending(self) -> Iterator[Difference]:
         """An attempt whose cuts are all there shows one point in time (R15)."""

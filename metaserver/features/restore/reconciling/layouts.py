@@ -20,6 +20,7 @@ from itertools import count as naturals
 from curve_py.rules.placement import copyset_index, region_of
 from curve_py.types import CHUNK_BYTES, REGION_CHUNKS, STRIPE_COUNT_MAX
 from metaserver.domain.survey import NEW_LAYER_BIT, Survey
+from metaserver.features.pools.records import Pool
 from metaserver.features.snapshots.commands.image_copies import COPY_PLACEMENTS
 from metaserver.features.volumes.records import Volume
 
@@ -42,6 +43,12 @@ class Layout:
 
     def index_of(self, region: int) -> int:
         return copyset_index(self.placement_id, region, self.copyset_count)
+
+
+def possible_counts(pool: Pool, restored_at_ms: int) -> list[int]:
+    """Of the pool's copysets, rising. A pool of the backup never had fewer than at its creation."""
+    least = 1 if pool.created_at_ms == restored_at_ms else pool.original_count or pool.copyset_count
+    return [1 << bit for bit in range(pool.copyset_count.bit_length()) if 1 << bit >= least]
 
 
 def families(survey: Survey, volume_ids: Iterable[int]) -> list[list[int]]:
@@ -103,6 +110,10 @@ class Footprint:
         self._chunks = {(c & _INDEX_MASK, chunk) for i in family for c, chunk in survey.chunks(i)}
         # A larger count could fit by chance. The smallest that covers all data cannot be wrong.
         self._count = next(count for count in counts if count > max(self._indexes))
+
+    @property
+    def copyset_count(self) -> int:
+        return self._count
 
     @property
     def is_spread(self) -> bool:

@@ -16,7 +16,7 @@ from metaserver.domain.labels import labels_of_copy
 from metaserver.domain.reach import copyset_count, reached_copysets, region_count
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
-from metaserver.domain.survey import SeenLayer, Survey
+from metaserver.domain.survey import SeenLayer
 from metaserver.features.attachments.records import NO_EPOCHS
 from metaserver.features.restore.reconciling.layouts import (
     UNSTRIPED,
@@ -24,22 +24,27 @@ from metaserver.features.restore.reconciling.layouts import (
     Layout,
     Stated,
     families,
+    possible_counts,
     size_covering,
     size_with,
 )
+from metaserver.features.restore.reconciling.sides import Sides
 from metaserver.features.restore.records import Difference
 from metaserver.features.snapshots.records import Snapshot
-from metaserver.features.volumes.records import Branch, Volume
+from metaserver.features.volumes.records import Branch, Volume, moves_in
 
 
 class NewVolumes:
     """Changes the state in place, once. The state still has all volumes of the backup."""
 
-    def __init__(self, state: MetaState, survey: Survey, stated: Stated, at_ms: int) -> None:
+    def __init__(
+        self, state: MetaState, survey: Sides, stated: Stated, at_ms: int, left: Sequence[Volume]
+    ) -> None:
+        """`left` has the places that moved volumes had, and where their clones still are."""
         self._state, self._survey, self._stated, self._at_ms = state, survey, stated, at_ms
         self._known = dict(state.volumes)
         self._layouts: dict[int, dict[Layout, None]] = {i: {} for i in state.pools}
-        for volume in self._known.values():
+        for volume in (*self._known.values(), *left):
             self._layouts[volume.pool_id][self._layout_of(volume)] = None
 
     def run(self) -> Iterator[Difference]:
@@ -48,7 +53,9 @@ class NewVolumes:
         new = {
             i
             for i in survey.volume_ids()
-            if i not in self._known and i not in state.deletions and not survey.is_deleted(i)
+            if i not in self._known
+            and survey.data_id(i) not in state.deletions
+            and not survey.is_deleted(i)
         }
         if strangers := {*self._stated.stripes, *self._stated.placements} - new:
             raise RefusedError(
@@ -61,11 +68,7 @@ class NewVolumes:
 
     def _recover_family(self, family: Sequence[int], ids: Sequence[int]) -> Iterator[Difference]:
         pool = self._state.pools[self._survey.pool_of(ids[0])]
-        counts = [1 << bit for bit in range(pool.copyset_count.bit_length())]
-        # A pool of the backup never had fewer than its original count.
-        if pool.created_at_ms != self._at_ms:
-            counts = [c for c in counts if c >= (pool.original_count or pool.copyset_count)]
-        footprint = Footprint(self._survey, family, counts)
+        footprint = Footprint(self._survey, family, possible_counts(pool, self._at_ms))
         stated = next(filter(None, map(self._stated.stripes.get, ids)), None)
         placement_id = next(filter(None, map(self._stated.placements.get, ids)), None)
         relative = next((self._known[i] for i in family if i in self._known), None)
@@ -147,6 +150,7 @@ class NewVolumes:
             attachments=(),
             snapshot=Snapshot(own.owner_id, own.serial) if own.is_snapshot else None,
             hidden=own.loading,
+            moves=moves_in(survey.data_id(volume_id)),
             **asdict(layout),
         )
         chunk = max(chain[-1].base_chunks - 1, survey.last_chunk(volume_id))

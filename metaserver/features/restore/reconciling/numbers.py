@@ -15,6 +15,7 @@ from metaserver.domain.cluster import VERSIONS_AHEAD
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import Counters, MetaState
 from metaserver.domain.survey import NEW_LAYER_BIT, Survey
+from metaserver.features.volumes.records import plain_id
 
 _YEAR_2025_SECONDS = 1_735_689_600
 
@@ -67,8 +68,8 @@ def _bounds_of_clock(backup: MetaState, survey: Survey) -> Iterator[int]:
     yield from (backup.counters.next_volume_id, backup.counters.next_attachment_id)
     yield 1000 * backup.cluster.created_at_ms if backup.cluster else 0
     yield from (volume.next_epoch for volume in backup.volumes.values())
-    yield from survey.volume_ids()
+    yield from map(plain_id, survey.volume_ids())
     for contents in survey.contents.values():
         yield from (fence.ceiling for fence in contents.fences.values())
-        yield from (last for _, last in contents.deleted)
-        yield contents.horizon.closed_through_id
+        yield from (plain_id(last) for _, last in contents.deleted)
+        yield plain_id(contents.horizon.closed_through_id)

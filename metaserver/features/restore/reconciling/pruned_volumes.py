@@ -24,6 +24,8 @@ def _is_pruned(backup: MetaState, survey: Survey, volume: Volume) -> bool:
     home = survey.contents.get(home_copyset_id(backup.pools[volume.pool_id], volume))
     if home is None or volume_id in home.enrolled:
         return False
+    if volume.moves:  # no list has its data id, but it has a fence or a layer from the start
+        return not (volume.is_branching or volume.is_pending)
     if volume_id <= home.horizon.listed_through_id:
         return True
     # A copyset without space takes no list. A volume that had a client would still have its fences.

@@ -5,7 +5,7 @@ Invariants (docs/decisions/0027-restoring-metadata.md):
 1. No id, epoch, serial or version is given out twice (numbers.py).
 2. No client from before the restore can read or write afterwards (access.py).
 3. No data is deleted, formatted or given to another volume because the backup does not know it
-   (new_volumes.py, changed_volumes.py, transfers.py).
+   (moved_volumes.py, new_volumes.py, changed_volumes.py, transfers.py).
 4. The tables of the copysets agree with their Raft configurations (copysets.py).
 5. Every change since the backup is recovered, or named in the report (domain/fates.py).
 
@@ -28,9 +28,15 @@ from metaserver.features.restore.reconciling.changed_volumes import ChangedVolum
 from metaserver.features.restore.reconciling.copysets import CopysetReconciler
 from metaserver.features.restore.reconciling.layer_tree import rebuild_lineage
 from metaserver.features.restore.reconciling.layouts import Stated
+from metaserver.features.restore.reconciling.moved_volumes import (
+    MovedVolumes,
+    count_moves,
+    forget_targets,
+)
 from metaserver.features.restore.reconciling.new_volumes import NewVolumes
 from metaserver.features.restore.reconciling.numbers import Numbers, counters_after
 from metaserver.features.restore.reconciling.pruned_volumes import pruned_ids
+from metaserver.features.restore.reconciling.sides import Sides
 from metaserver.features.restore.reconciling.transfers import (
     delay_schedules,
     halt_mirrors,
@@ -55,18 +61,22 @@ def reconcile(
             "metaservers, that these have the present keyring, and that no old metaserver runs.",
         )
     _check_one_founding(survey)
-    survey.pruned_ids = pruned_ids(state, survey)
     backup_version = state.counters.version
     state.counters = counters_after(state, survey, numbers)
+    forget_targets(state)
+    survey = Sides(state, survey)
+    survey.pruned_ids = pruned_ids(state, survey)
     state.volume_ids = {i: replace(ids, left=0) for i, ids in state.volume_ids.items()}
     state.roster = None  # it lists the metaservers that were lost
     state.remembered.clear()
     state.remembered_order.clear()
     _agree(state, survey)
     copysets = CopysetReconciler(state, survey, numbers.at_ms)
-    differences = [
-        *copysets.run(),
-        *NewVolumes(state, survey, stated, numbers.at_ms).run(),
+    differences = list(copysets.run())
+    moved = MovedVolumes(state, survey, copysets.unread, numbers.at_ms)
+    differences += [
+        *moved.run(),
+        *NewVolumes(state, survey, stated, numbers.at_ms, moved.left).run(),
         *ChangedVolumes(state, survey, copysets.unread, backup_version).run(),
         *reconcile_transfers(state, survey, numbers),
         *halt_mirrors(state),
@@ -75,6 +85,7 @@ def reconcile(
         *access.restart_shares(state, numbers),
         *access.hold_trash(state, numbers),
     ]
+    count_moves(state, survey)
     rebuild_lineage(state, survey)
     access.end_attachments(state, survey, numbers, copysets.unread)
     return differences

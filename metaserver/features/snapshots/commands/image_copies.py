@@ -21,7 +21,7 @@ from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import SNAPSHOT_ID
 from metaserver.features.volumes.commands.lifecycle import new_relative
-from metaserver.features.volumes.records import Volume, check_intact
+from metaserver.features.volumes.records import Volume, check_intact, facts_of
 
 CLONES_PER_PLACEMENT = 32  # with so many on each placement, the snapshot gets another copy
 COPIES_MAX = 63
@@ -32,7 +32,7 @@ COPY_PLACEMENTS = range(1 << 40, (1 << 40) + 1024)
 def placements_of(state: MetaState, snapshot: Volume) -> list[Volume]:
     """The snapshot, and then its finished copies in order of id."""
     ids = sorted(state.snapshots.find(By.COPY_OF, snapshot.volume_id))
-    copies = (state.volumes[i] for i in ids)
+    copies = (copy for i in ids if (copy := state.volumes[i]).moves == snapshot.moves)
     return [
         snapshot,
         *(c for c in copies if c.snapshot and not c.is_pending and not c.snapshot.damaged),
@@ -67,7 +67,7 @@ def copies_max(state: MetaState, snapshot: Volume) -> int:
 def is_needed(state: MetaState, copy: Volume) -> bool:
     """Of a finished copy. An unused one goes once another placement is at most half full."""
     original = state.volumes.get(copy.copy_of)
-    if original is None or (copy.snapshot and copy.snapshot.damaged):
+    if original is None or original.moves != copy.moves or facts_of(copy).damaged:
         return False
     others = (each for each in placements_of(state, original) if each.volume_id != copy.volume_id)
     return load_of(state, copy) > 0 or all(

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from curve_py.types import POLICY_MARK
-from metaserver.domain import fates, mirrors, policies, schedules, transfers
+from metaserver.domain import fates, mirrors, policies, pool_moves, schedules, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, joined, volume_name
 from metaserver.domain.export_fencing import end_export
@@ -190,7 +190,9 @@ def begin_snapshots(state: MetaState, command: BeginSnapshots) -> SnapshotsTaken
 
 
 def _is_idle(state: MetaState, volume: Volume) -> bool:
-    """Whether the volume cannot change before its next attach."""
+    """Whether the volume cannot change before its next attach, or before a move thaws it."""
+    if state.is_paused(volume.volume_id):
+        return pool_moves.is_frozen(state, volume)
     return not volume.attachments and volume.is_fenced and volume.volume_id not in state.shares
 
 
@@ -276,6 +278,8 @@ def _finish(state: MetaState, snapshot: Volume) -> None:
     state.lineage.cut(volume.volume_id, snapshot.volume_id)
     if volume.copy_of:  # only the snapshot of an image copy is needed
         _remove(state, volume)
+    elif snapshot.hidden:
+        pool_moves.offer_round(state, snapshot)
     elif (schedule := volume.schedule(facts.schedule)) and policies.is_in_force(state, schedule):
         schedules.store(state, volume, schedules.after_run(state, schedule, snapshot.created_at_ms))
         transfers.begin_scheduled(state, schedule, snapshot, snapshot.created_at_ms)
@@ -334,6 +338,12 @@ def delete_snapshot(state: MetaState, command: DeleteSnapshot) -> Deleted:
     snapshot = need_snapshot(state, command.name, command.snapshot_id)
     mirrors.check_not_needed(state, snapshot)
     for transfer in state.transfers.of(snapshot.volume_id):
+        if transfer.move:
+            raise RefusedError(
+                Reason.CONFLICT,
+                f"The move of '{transfer.name}' needs snapshot '{snapshot.name}' at present.",
+                f"Try again later, or run `curve task cancel {transfer.transfer_id}`.",
+            )
         if transfer.base_id and state.lineage.child_count(transfer.base_id):
             raise RefusedError(
                 Reason.CONFLICT,
@@ -354,7 +364,7 @@ def delete_snapshot(state: MetaState, command: DeleteSnapshot) -> Deleted:
 def _user_of(state: MetaState, snapshot: Volume) -> tuple[str, str] | None:
     """How the snapshot is in use and how to end that, or None. Copiers and mirrors do not count."""
     for transfer in state.transfers.of(snapshot.volume_id):
-        if transfer.is_active or transfer.base_id:
+        if transfer.is_active or transfer.base_id or transfer.move:
             remedy = f"Wait for it, or run `curve task cancel {transfer.transfer_id}`"
             return f"being read by {transfer.holder}", remedy
     if snapshot.publications:

@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass, replace
 from curve_py.qos import QosLimits
 from curve_py.sizes import format_size, is_exact_size
 from curve_py.types import SECTOR_BYTES
-from metaserver.domain import fates, mirrors, quotas, schedules
+from metaserver.domain import fates, mirrors, quotas, schedules, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import changes, joined
 from metaserver.domain.fencing import without_attachments
@@ -34,6 +34,7 @@ from metaserver.features.volumes.records import (
     VolumeContent,
     check_not_standby,
     freeing,
+    plain_id,
 )
 
 
@@ -129,6 +130,7 @@ def new_relative(state: MetaState, of: Volume, at_ms: int) -> Volume:
         region_chunks=of.region_chunks,
         copyset_count=of.copyset_count,
         sector_bytes=of.sector_bytes,
+        moves=of.moves,
     )
 
 
@@ -236,6 +238,10 @@ def delete_volume(state: MetaState, command: DeleteVolume) -> Deleted:
             _check_share_unused(volume, share)
         if share is None or volume.stray_attachment() is not None:
             _check_unused(volume)
+    if move := state.transfers.moves.get(volume.volume_id):
+        state.postpone_if_paused(volume)
+        transfers.abandon(state, move, move.started_at_ms, "The volume was deleted.", "")
+        volume = state.volumes[volume.volume_id]
     volume = mirrors.note_deleted(state, volume)
     if command.trash_at_ms and (seconds := state.pools[volume.pool_id].settings.trash_seconds):
         trashed = Trashed(command.trash_at_ms, command.trash_at_ms + 1000 * seconds)
@@ -309,5 +315,5 @@ def confirm_deleted(state: MetaState, command: ConfirmDeleted) -> Done:
         return Done(changed=False)
     state.drop_deletion(deletion)
     state.next_version()
-    state.changes.volumes.add(command.volume_id)
+    state.changes.volumes.add(plain_id(command.volume_id))
     return Done(changed=True)

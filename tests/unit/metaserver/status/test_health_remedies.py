@@ -140,7 +140,7 @@ def troubled_volumes():
         status.near_limits.add(kind=kind, subject="v", used=9, limit=10)
     status.silent_exporters.add(volume_name="v", attachment_id=1)
     transfers = status.transfers
-    for kind in ("load", "backup"):
+    for kind in ("load", "backup", "move"):
         for state in ("failed", "waiting"):
             transfers.troubled.add(id=7, kind=kind, state=state, error_kind="unauthenticated")
     for order in ({}, {"volume": "v", "task_id": 7}, {"volume": "v", "schedule": "1h"}):

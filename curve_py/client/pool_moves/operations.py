@@ -1,0 +1,21 @@
+"""The operation that moves a volume to another pool."""
+
+from __future__ import annotations
+
+from curve_py.client.core.calls import Operation, Rpc
+from curve_py.client.transfers import operations as transfer_operations
+from curve_py.proto.meta_pb2 import GetVolumeRequest
+from curve_py.proto.transfer_pb2 import MoveVolumeRequest
+from curve_py.records.transfers import OnProgress
+from curve_py.records.volumes import VolumeInfo, volume_info
+
+
+def move(
+    name: str, pool: str, wait: bool = False, progress: OnProgress | None = None
+) -> Operation[VolumeInfo]:
+    volume = volume_info((yield Rpc("MoveVolume", MoveVolumeRequest(name=name, pool_name=pool))))
+    if not (wait and volume.move_id):
+        return volume
+    patience_seconds = transfer_operations.PATIENCE_SECONDS
+    yield from transfer_operations.wait(volume.move_id, progress, patience_seconds)
+    return volume_info((yield Rpc("GetVolume", GetVolumeRequest(volume_id=volume.volume_id))))

@@ -1,0 +1,230 @@
+"""The job that copies a moving volume's snapshots into its new pool (R27).
+
+The leader names one snapshot after the other, and the job makes the hidden target equal to it, in
+content and in what is allocated. Invariants: the job asks for work only after it has attached the
+target, so a worker that was replaced cannot write an outdated snapshot. It reports an offset only
+when all writes below it are acknowledged. The leader ends the task, and never this job.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from curve_py.backup.blocks import WINDOW_BYTES, Range
+from curve_py.backup.changes import Changes
+from curve_py.backup.parallel import in_order
+from curve_py.client import Cluster, Volume
+from curve_py.client.snapshots.diff import WINDOW_BYTES as SCAN_BYTES
+from curve_py.client.snapshots.diff import bit_runs
+from curve_py.errors import ErrorKind, NoSpaceError
+from curve_py.jobs.job import Job
+from curve_py.proto import transfer_pb2 as pb
+from curve_py.types import CHUNK_BYTES, SECTOR_BYTES
+
+_REPORT_SECONDS = 2.0
+_CALL_SECONDS = 10.0
+# While the volume is in use, the job copies for a moment, and then rests this many times as long.
+_REST_FACTOR = 6
+_BURST_SECONDS = 0.05
+_UNRESTED_SECONDS = 0.3  # at the start of each snapshot, so that a short round stays short
+_WRITES_MAX = 16  # in one window; beyond that, it is cheaper to copy unchanged data too
+_WINDOW_SECTORS = WINDOW_BYTES // SECTOR_BYTES
+_UNCHANGED_CHUNK = bytes(CHUNK_BYTES // SECTOR_BYTES // 8)
+
+
+class _Piece(NamedTuple):
+    """Ranges with data in one window, or one range to discard."""
+
+    ranges: list[Range]
+    changed_bytes: int  # 0: it is a discard
+    done_bytes: int  # the target is complete below it, once this piece and the earlier ones are
+
+
+class MoveJob(Job):
+    passing = Job.passing | {ErrorKind.NO_SPACE, ErrorKind.NOT_FOUND}
+
+    def __init__(self, cluster: Cluster, assignment: pb.TransferAssignment) -> None:
+        super().__init__(assignment)
+        self._cluster = cluster
+        self._attachment_id = 0  # of the target
+
+    def _attempt(self) -> None:
+        self._attachment_id = 0
+        with contextlib.ExitStack() as stack:
+            work = self._step()
+            while True:
+                self._throttle.admit()
+                if work.target_name:
+                    stack.close()
+                    target = stack.enter_context(self._open(work.target_name))
+                    self._attachment_id = target.attachment_id
+                elif work.snapshot_id:
+                    with self._open(work.snapshot_name) as source:
+                        work = self._copy(source, target, work)
+                    continue
+                else:
+                    self._update(error=work.error, error_kind=work.error_kind, remedy=work.remedy)
+                work = self._step()
+
+    def _open(self, name: str) -> Volume:
+        """Only another worker of this task can have the target, and readers share a snapshot."""
+        holder = self._assignment.holder
+        return self._cluster.volumes().open(name, holder=holder, steal="@" not in name, raw=True)
+
+    def _step(self, **report: Any) -> pb.MoveWork:
+        request = pb.StepMoveRequest(
+            transfer_id=self._transfer.id, attachment_id=self._attachment_id, **report
+        )
+        work: pb.MoveWork = self._cluster.client.call("StepMove", request, _CALL_SECONDS)
+        return work
+
+    def _copy(self, source: Volume, target: Volume, work: pb.MoveWork) -> pb.MoveWork:
+        """Returns the next work."""
+        changes = Changes(source, source.size, self._throttle, work.base_id, work.base_size_bytes)
+        done_bytes = saved_bytes = work.copied_bytes
+        if not work.is_last:
+            sectors = sum(bits.bit_count() for _, bits in _changed(changes, work.offset_bytes))
+            self._update(size_bytes=done_bytes + sectors * SECTOR_BYTES, done_bytes=done_bytes)
+        pace = _Pace(gives_way=work.gives_way)
+
+        def report(offset_bytes: int) -> pb.MoveWork:
+            return self._step(
+                snapshot_id=work.snapshot_id,
+                offset_bytes=offset_bytes,
+                copied_bytes=done_bytes - saved_bytes,
+                busy_ms=int(1000 * pace.busy_seconds),
+            )
+
+        pieces, saved_at = _pieces(changes, work.offset_bytes), time.monotonic()
+        while burst := pace.burst(pieces):
+            copied = in_order(lambda piece: self._transfer_piece(source, target, piece), burst)
+            with contextlib.closing(copied):
+                for piece in copied:
+                    done_bytes += piece.changed_bytes
+                    total_bytes = max(done_bytes, self.report().size_bytes)
+                    self._advance(done_bytes=done_bytes, size_bytes=total_bytes)
+                    is_due = time.monotonic() > saved_at + _REPORT_SECONDS
+                    if is_due and piece.done_bytes < changes.size_bytes:
+                        answer = report(piece.done_bytes)
+                        if answer.snapshot_id != work.snapshot_id:
+                            return answer
+                        pace.gives_way = answer.gives_way
+                        saved_bytes, saved_at = done_bytes, time.monotonic()
+            self._throttle.stopped.wait(pace.end_burst())
+        return report(changes.size_bytes)
+
+    def _transfer_piece(self, source: Volume, target: Volume, piece: _Piece) -> _Piece:
+        self._throttle.admit()
+        start, end = piece.ranges[0][0], sum(piece.ranges[-1])
+        if not piece.changed_bytes:
+            with self._writing():
+                target.discard(start, end - start)
+            return piece
+        data = memoryview(bytearray(end - start))
+        with self._watch.waiting_for("the old pool"):
+            source.readinto(start, data)
+        lacking_bytes = sum(size for _, size in piece.ranges)
+        with self._writing():
+            while lacking_bytes:
+                lacking_bytes -= self.room.admit(lacking_bytes)
+            for offset, size in piece.ranges:
+                target.write(offset, data[offset - start : offset - start + size])
+        return piece
+
+    @contextlib.contextmanager
+    def _writing(self) -> Iterator[None]:
+        """Users know neither the target nor loads."""
+        try:
+            with self._watch.waiting_for(self._transfer.url):
+                yield
+        except NoSpaceError:
+            raise NoSpaceError(
+                f"A store of {self._transfer.url} is nearly full, and the move leaves the rest to "
+                "the volumes in use.",
+                "Free space there, or add chunkservers. Or give the move up: curve task cancel "
+                f"{self._transfer.id}",
+            ) from None
+
+
+class _Pace:
+    """Cuts a copy into bursts with rests between them, while it gives way to the volume's users."""
+
+    def __init__(self, *, gives_way: bool) -> None:
+        self.gives_way = gives_way
+        self._began_at = self._burst_at = time.monotonic()
+        self._rested_seconds = 0.0
+        self._is_done = False
+
+    @property
+    def busy_seconds(self) -> float:
+        return time.monotonic() - self._began_at - self._rested_seconds
+
+    def burst(self, pieces: Iterator[_Piece]) -> Iterator[_Piece] | None:
+        """None after the last piece."""
+        self._burst_at = time.monotonic()
+        return None if self._is_done else self._until_rest(pieces)
+
+    def _until_rest(self, pieces: Iterator[_Piece]) -> Iterator[_Piece]:
+        for piece in pieces:
+            yield piece
+            if not self.gives_way or self.busy_seconds < _UNRESTED_SECONDS:
+                self._burst_at = time.monotonic()
+            elif time.monotonic() > self._burst_at + _BURST_SECONDS:
+                return
+        self._is_done = True
+
+    def end_burst(self) -> float:
+        """Returns the seconds to rest."""
+        busy_seconds = min(time.monotonic() - self._burst_at, 10 * _BURST_SECONDS)
+        seconds = 0.0 if self._is_done else _REST_FACTOR * busy_seconds
+        self._rested_seconds += seconds
+        return seconds
+
+
+def _changed(changes: Changes, offset_bytes: int) -> Iterator[tuple[int, int]]:
+    """For each chunk's length with changes: its offset, and one bit for each changed sector."""
+
+    def scan(offset: int) -> list[tuple[int, int]]:
+        changes.throttle.admit()
+        size = min(SCAN_BYTES - offset % SCAN_BYTES, changes.size_bytes - offset)
+        bitmap, step = changes.sectors(offset, size), len(_UNCHANGED_CHUNK)
+        return [
+            (offset + 8 * at * SECTOR_BYTES, bits)
+            for at in range(0, len(bitmap), step)
+            if not bitmap.startswith(_UNCHANGED_CHUNK, at)
+            and (bits := int.from_bytes(bitmap[at : at + step], "little"))
+        ]
+
+    first = offset_bytes - offset_bytes % CHUNK_BYTES
+    later = range(first - first % SCAN_BYTES + SCAN_BYTES, changes.size_bytes, SCAN_BYTES)
+    for found in in_order(scan, [first, *later]):
+        yield from found
+
+
+def _pieces(changes: Changes, offset_bytes: int) -> Iterator[_Piece]:
+    def ranges(start: int, bits: int) -> list[Range]:
+        runs = bit_runs(bits.to_bytes(-(-bits.bit_length() // 8), "little"))
+        found = ((start + first * SECTOR_BYTES, start + end * SECTOR_BYTES) for first, end in runs)
+        return [(at, min(end, changes.size_bytes) - at) for at, end in found]
+
+    def split(part: tuple[int, int]) -> list[_Piece]:
+        start, changed = part
+        size, allocated = min(CHUNK_BYTES, changes.size_bytes - start), changed
+        if changes.base_id:
+            allocated = int.from_bytes(changes.snapshot.block_status(start, size), "little")
+        pieces = [_Piece([each], 0, start) for each in ranges(start, changed & ~allocated)]
+        for window in range(start, start + size, WINDOW_BYTES):
+            shift, mask = (window - start) // SECTOR_BYTES, (1 << _WINDOW_SECTORS) - 1
+            if wanted := (changed & allocated) >> shift & mask:
+                found = ranges(window, wanted)
+                if len(found) > _WRITES_MAX:
+                    found = min(found, ranges(window, allocated >> shift & mask), key=len)
+                changed_bytes = wanted.bit_count() * SECTOR_BYTES
+                pieces.append(_Piece(found, changed_bytes, window + WINDOW_BYTES))
+        return pieces
+
+    for pieces in in_order(split, _changed(changes, offset_bytes)):
+        yield from pieces

@@ -1,0 +1,302 @@
+"""The leader's duty that takes each move between pools through its steps (R27).
+
+It chooses what the worker copies, and carries out the switch without that worker's help. Invariant:
+no volume stays frozen for longer than PAUSE_SECONDS_MAX, or through a change of leader, unless it
+has switched. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+
+from curve_py import clock
+from curve_py.errors import CurveError, NoSpaceError, NotLeaderError, UnavailableError
+from curve_py.supervisor import wait_for
+from metaserver.domain import pool_moves
+from metaserver.domain.layer_ports import LayerItem, LayerStep
+from metaserver.domain.pool_moves import move_of
+from metaserver.domain.reach import reached_copysets
+from metaserver.domain.results import RefusedError
+from metaserver.domain.state import MetaState
+from metaserver.features.attachments.records import AttachMode
+from metaserver.features.pool_moves import commands
+from metaserver.features.pool_moves.obstacles import check_switchable
+from metaserver.features.pool_moves.pacing import PAUSE_SECONDS_MAX, Pacing, Round
+from metaserver.features.snapshots.commands.snapshots import BeginSnapshots, NewSnapshot
+from metaserver.features.snapshots.layer_orders import TRIES, LayerOrders, by_copyset
+from metaserver.features.snapshots.taking import VolumeSnapshots
+from metaserver.features.transfers.records import PoolMoveStep, Transfer
+from metaserver.features.transfers.room import LOAD_FILL_PERCENT_MAX, fill_of
+from metaserver.features.volumes.deletions import retire
+from metaserver.features.volumes.records import Volume, facts_of, freeing
+from metaserver.service.metaserver import Metaserver, error_of
+from metaserver.service.passes import for_each
+
+_log = logging.getLogger(__name__)
+
+_LOOK_SECONDS = 0.2
+_SURVEY_SECONDS = 1.0
+_SNAPSHOT_SECONDS = 30.0
+_WORKER_SECONDS = 3.0  # after which a worker that asks for nothing counts as absent
+_QUIET_SECONDS = 3.0  # a shorter wait is not shown
+_HEALTH = "See: curve health"
+
+
+@dataclass(slots=True)
+class Run:
+    """What the leader knows of a move beyond its record."""
+
+    asked_at: float = -math.inf  # by the worker
+    busy_seconds: float = 0.0  # of the worker, in the present copy
+    is_in_use: bool = False  # the volume's clients read or write
+    pacing: Pacing = field(default_factory=Pacing)
+    round_began: tuple[float, int] | None = None  # when, and the bytes that were copied until then
+    thaw_at: float = 0.0
+    surveyed_at: float = -math.inf
+    obstacle: CurveError | None = None
+    held_up_since: float = math.inf
+
+    def hold_up(self, obstacle: CurveError) -> None:
+        self.obstacle, self.held_up_since = obstacle, min(self.held_up_since, clock.monotonic())
+
+    def go_on(self) -> None:
+        self.obstacle, self.held_up_since = None, math.inf
+
+    @property
+    def has_worker(self) -> bool:
+        return clock.monotonic() < self.asked_at + _WORKER_SECONDS
+
+    @property
+    def waits_for(self) -> CurveError | None:
+        return self.obstacle if clock.monotonic() > self.held_up_since + _QUIET_SECONDS else None
+
+
+class PoolMoves:
+    """One per process; `run` is a duty of the leader."""
+
+    def __init__(
+        self,
+        metaserver: Metaserver,
+        orders: LayerOrders,
+        snapshots: VolumeSnapshots,
+        has_io: Callable[[int], Awaitable[bool]],
+    ) -> None:
+        self._meta = metaserver
+        self._replicator = metaserver.replicator
+        self._orders = orders
+        self._snapshots = snapshots
+        self._has_io = has_io
+        self._runs: dict[int, Run] = {}
+
+    @property
+    def _state(self) -> MetaState:
+        return self._replicator.state
+
+    def run_of(self, transfer: Transfer) -> Run:
+        return self._runs.setdefault(transfer.transfer_id, Run())
+
+    def check_source_has_room(self, volume: Volume) -> None:
+        """Behind a snapshot, each overwrite needs new space. Raises NoSpaceError."""
+        if all(each.mode is AttachMode.READ_ONLY for each in volume.attachments):
+            return
+        fill = fill_of(self._state, self._meta.health, volume.pool_id)
+        if fill.is_full or 100 * fill.fraction >= LOAD_FILL_PERCENT_MAX:
+            raise NoSpaceError(
+                f"Pool '{self._state.pools[volume.pool_id].name}' is nearly full, and writes to "
+                f"'{volume.name}' need more space there while it moves.",
+                "Free space in that pool, or move the volume while it is detached.",
+            )
+
+    async def run(self) -> None:
+        def wanted() -> list[int]:
+            ids = [each.transfer_id for each in self._state.transfers.moves.values()]
+            self._runs = {i: self._runs[i] for i in ids if i in self._runs}
+            return ids
+
+        self._runs.clear()
+        await for_each(self._replicator.watches, wanted, self._drive, commands.POOL_MOVES_MAX)
+
+    async def _drive(self, transfer_id: int) -> bool:
+        if (transfer := self._state.transfers.open.get(transfer_id)) is None:
+            return False
+        run = self.run_of(transfer)
+        with self._replicator.watches.volume(transfer.volume_id) as changed:
+            while transfer := self._state.transfers.open.get(transfer_id):
+                changed.clear()
+                try:
+                    await self._step(transfer, run)
+                except NotLeaderError:
+                    raise
+                except CurveError as error:
+                    run.hold_up(error)
+                    run.pacing.start_over()
+                    await asyncio.sleep(_LOOK_SECONDS)
+                await wait_for(changed, _LOOK_SECONDS)
+        return True
+
+    async def _step(self, transfer: Transfer, run: Run) -> None:
+        """Raises CurveError for what the move waits for."""
+        move = move_of(transfer)
+        if move.step is PoolMoveStep.SWITCHED:
+            await self._finish(transfer, run)
+        elif move.step is PoolMoveStep.FROZEN:
+            await self._switch_or_thaw(transfer, run)
+        elif await self._survey(transfer, run) and transfer.is_active:
+            if run.pacing.bandwidth != move.write_bandwidth:
+                limit = commands.LimitMovingVolume(transfer.transfer_id, run.pacing.bandwidth)
+                await self._meta.change(limit)
+            elif not await self._copy_snapshots(transfer, run):
+                await self._catch_up(transfer, run)
+
+    # --- Copying --------------------------------------------------------------------------------
+
+    async def _survey(self, transfer: Transfer, run: Run) -> bool:
+        """Looks at the old pool and at the volume's use. Returns whether nothing has changed."""
+        now = clock.monotonic()
+        has_begun = run.has_worker or transfer.snapshot_id or move_of(transfer).copied_id
+        if now < run.surveyed_at + _SURVEY_SECONDS or not has_begun:
+            return True
+        run.surveyed_at = now
+        if run.round_began and run.pacing.is_overdue(now - run.round_began[0]):
+            run.pacing.bandwidth = 0
+        volume = self._state.volumes[transfer.volume_id]
+        try:
+            self.check_source_has_room(volume)
+        except NoSpaceError as error:
+            await self._abandon(transfer, error)
+            return False
+        if run.pacing.bandwidth:  # the worker does not give way now
+            return True
+        run.is_in_use = bool(volume.attachments) and await self._has_io(volume.volume_id)
+        return self._state.transfers.open.get(transfer.transfer_id) is transfer
+
+    async def _abandon(self, transfer: Transfer, why: CurveError) -> None:
+        at_ms, transfer_id = clock.now_ms(), transfer.transfer_id
+        await self._meta.change(
+            commands.AbandonPoolMove(at_ms, transfer_id, why.message, why.remedy)
+        )
+
+    async def _copy_snapshots(self, transfer: Transfer, run: Run) -> bool:
+        """Returns whether the worker has a snapshot to copy."""
+        state, transfer_id = self._state, transfer.transfer_id
+        if not transfer.snapshot_id:
+            if pool_moves.next_to_copy(state, transfer) is None:
+                return False
+            await self._meta.change(commands.AdvancePoolMove(transfer_id))
+        elif twin := state.volumes.get(pool_moves.twin_id(move_of(transfer), transfer.snapshot_id)):
+            await self._cut(twin)
+            await self._meta.change(commands.AdvancePoolMove(transfer_id, transfer.snapshot_id))
+        run.go_on()
+        return True
+
+    async def _cut(self, twin: Volume) -> None:
+        facts = facts_of(twin)
+        items = by_copyset(
+            LayerItem(copyset.copyset_id, facts.volume_id, twin.volume_id, facts.serial)
+            for copyset in reached_copysets(self._state, twin)
+        )
+        answers = await self._orders.send_until_answered(LayerStep.CUT, items)
+        if items.keys() - answers.applied:
+            raise UnavailableError("A copyset of the new pool does not answer.", _HEALTH)
+
+    async def _catch_up(self, transfer: Transfer, run: Run) -> None:
+        """Begins the next round, or freezes the volume if the last one was short."""
+        move, now = move_of(transfer), clock.monotonic()
+        if run.round_began:
+            (began_at, bytes_before), run.round_began = run.round_began, None
+            size_bytes = move.copied_bytes - bytes_before
+            run.pacing.note(Round(size_bytes, now - began_at, run.busy_seconds, now))
+        if not run.has_worker:
+            run.pacing.start_over()
+            return
+        if now < run.pacing.rests_until:
+            raise UnavailableError(
+                f"The last changes of '{transfer.name}' could not be copied within a pause of "
+                f"{PAUSE_SECONDS_MAX:g} s. The move tries again later.",
+                f"Check both pools. {_HEALTH}",
+            )
+        if (last := self._state.volumes.get(move.copied_id)) and last.hidden:
+            self._check_ready(transfer)
+        if run.pacing.is_short(now):
+            await self._freeze(transfer, run)
+            return
+        if run.pacing.bandwidth != move.write_bandwidth:
+            limit = commands.LimitMovingVolume(transfer.transfer_id, run.pacing.bandwidth)
+            await self._meta.change(limit)
+        await self._take_snapshot(transfer, _SNAPSHOT_SECONDS)
+        run.round_began = now, move.copied_bytes
+        run.go_on()
+
+    async def _take_snapshot(self, transfer: Transfer, seconds: float) -> None:
+        wanted = BeginSnapshots(0, 0, (NewSnapshot("", transfer.volume_id, ""),), hidden=True)
+        await self._snapshots.take(b"", wanted, seconds, syncs=False)
+
+    # --- Switching ------------------------------------------------------------------------------
+
+    def _check_ready(self, transfer: Transfer) -> None:
+        """Raises CurveError."""
+        try:
+            check_switchable(self._state, transfer)
+        except RefusedError as refused:
+            raise error_of(refused.refusal) from None
+        volume = self._state.volumes[transfer.volume_id]
+        for each in volume.attachments:
+            if not self._meta.map_watches.has_confirmed(each.attachment_id, transfer.transfer_id):
+                raise UnavailableError(
+                    f"{each.holder} has '{volume.name}' attached, and has not confirmed the move. "
+                    "It has stopped, is older than version 0.6.0, or has a key of one pool.",
+                    f"Restart or upgrade it. Or: {freeing(volume, each)}.",
+                )
+
+    async def _freeze(self, transfer: Transfer, run: Run) -> None:
+        """The last round has shown that the old pool's copysets answer."""
+        state = self._state
+        confirmed = tuple(a.attachment_id for a in state.volumes[transfer.volume_id].attachments)
+        target = state.volumes[move_of(transfer).target_id]
+        reached = {each.copyset_id for each in reached_copysets(state, target)}
+        if reached - (await self._orders.find_leaders(reached, TRIES)).keys():
+            raise UnavailableError("A copyset of the new pool has no leader.", _HEALTH)
+        if run.pacing.is_short(clock.monotonic()):
+            run.thaw_at = clock.monotonic() + PAUSE_SECONDS_MAX
+            await self._meta.change(commands.FreezeVolume(transfer.transfer_id, confirmed))
+
+    async def _switch_or_thaw(self, transfer: Transfer, run: Run) -> None:
+        seconds = run.thaw_at - clock.monotonic()
+        try:
+            if seconds > 0:
+                async with asyncio.timeout(seconds):
+                    await self._copy_last(transfer, run, seconds)
+                return
+        except (CurveError, TimeoutError) as error:
+            _log.info("a volume cannot switch now", extra={"error": str(error)})
+        run.thaw_at = 0.0
+        run.pacing.rest(clock.monotonic())
+        await self._meta.change(commands.ThawVolume(transfer.transfer_id))
+
+    async def _copy_last(self, transfer: Transfer, run: Run, seconds: float) -> None:
+        state = self._state
+        if await self._copy_snapshots(transfer, run):
+            return
+        if not pool_moves.is_frozen(state, state.volumes[transfer.volume_id]):
+            return
+        if commands.is_copied_whole(state, transfer):
+            await self._meta.change(commands.SwitchPool(transfer.transfer_id))
+        else:
+            await self._take_snapshot(transfer, seconds)
+
+    async def _finish(self, transfer: Transfer, run: Run) -> None:
+        """It does not queue behind the pool's other deletions, because the clients wait."""
+        meta, deletion = self._meta, self._state.deletions.get(move_of(transfer).left_id)
+        if deletion and await retire(self._replicator, meta.gateway, meta.health, deletion):
+            raise UnavailableError(
+                f"I/O on '{transfer.name}' waits until a copyset of its old pool has a leader.",
+                _HEALTH,
+            )
+        await meta.change(commands.FinishPoolMove(clock.now_ms(), transfer.transfer_id))
+        if run.thaw_at:
+            pause_ms = round(1000 * (clock.monotonic() - run.thaw_at + PAUSE_SECONDS_MAX))
+            _log.info("volume moved", extra={"volume": transfer.name, "pause_ms": pause_ms})

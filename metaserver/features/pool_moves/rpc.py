@@ -1,0 +1,118 @@
+"""The RPCs that begin a move between pools, and that give its worker the next piece of work."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from typing import Any
+
+from curve_py import clock
+from curve_py.access.key import Role
+from curve_py.errors import InvalidError, NotFoundError
+from curve_py.proto import meta_pb2
+from curve_py.proto import transfer_pb2 as pb
+from metaserver.api.convert import check_reference, request_id_of
+from metaserver.api.rpc import PROVISIONERS, Calls, rpc, to
+from metaserver.domain.pool_moves import move_of
+from metaserver.domain.state import Changes
+from metaserver.features.pool_moves.commands import COPIED, MOVED, MoveVolume, ReportCopy
+from metaserver.features.pool_moves.duties import PoolMoves
+from metaserver.features.transfers.records import PoolMoveStep, Transfer
+from metaserver.features.transfers.room import check_fits
+
+_POLL_SECONDS = 1.0
+
+
+@dataclass
+class PoolMoveCalls(Calls):
+    _moves: PoolMoves
+    _used_bytes: Callable[[int], Awaitable[int]]  # of a volume's id; 0: not known
+
+    @rpc(PROVISIONERS, MOVED)
+    async def MoveVolume(self, request: pb.MoveVolumeRequest, _: Any) -> meta_pb2.Volume:
+        check_reference(request.name, request.volume_id)
+        if not request.pool_name:
+            raise InvalidError("A move names the new pool.", "See: curve pool list")
+        request_id = request_id_of(request.header)
+        volume = await self._meta.get_volume(request.name, request.volume_id)
+        pool = self._state.pool_of_name(request.pool_name)
+        known = self._state.transfers.moves.get(volume.volume_id)
+        if known is None and pool and volume.is_plain:
+            if pool.pool_id == volume.pool_id:
+                return self._volume_message(volume)
+            self._moves.check_source_has_room(volume)
+            data_bytes = await self._used_bytes(volume.volume_id)
+            check_fits(self._state, self._meta.health, pool, data_bytes, volume.name)
+        elif known and known.is_active and move_of(known).pool_name == request.pool_name:
+            return self._volume_message(volume)
+        at_ms, pool_name = clock.now_ms(), request.pool_name
+        command = MoveVolume(request_id, at_ms, request.name, request.volume_id, pool_name)
+        return await self._change_volume(command)
+
+    @rpc(to(Role.WORKER), COPIED)
+    async def StepMove(self, request: pb.StepMoveRequest, _: Any) -> pb.MoveWork:
+        """The barrier keeps a deposed leader from handing out a copy that is finished by now."""
+        await self._replicator.read_barrier()
+        transfer = self._open_move(request.transfer_id)
+        run = self._moves.run_of(transfer)
+        if request.snapshot_id and self._has_target(transfer, request):
+            run.asked_at, run.busy_seconds = clock.monotonic(), request.busy_ms / 1000
+            await self._meta.change(
+                ReportCopy(
+                    request.transfer_id,
+                    request.attachment_id,
+                    request.snapshot_id,
+                    request.offset_bytes,
+                    request.copied_bytes,
+                )
+            )
+        with (
+            self._replicator.watches.volume(transfer.volume_id) as changed,
+            contextlib.suppress(TimeoutError),
+        ):
+            async with asyncio.timeout(_POLL_SECONDS):
+                while (work := self._work(request)) is None:
+                    await changed.wait()
+                    changed.clear()
+                return work
+        if error := run.waits_for:
+            return pb.MoveWork(error=error.message, error_kind=error.kind, remedy=error.remedy)
+        return pb.MoveWork()
+
+    def _open_move(self, transfer_id: int) -> Transfer:
+        self._replicator.require_leader()
+        transfer = self._state.transfers.open.get(transfer_id)
+        if transfer is None or transfer.move is None or not transfer.is_active:
+            raise NotFoundError(f"Task {transfer_id} is no running move.")
+        return transfer
+
+    def _has_target(self, transfer: Transfer, request: pb.StepMoveRequest) -> bool:
+        target = self._state.volumes.get(move_of(transfer).target_id)
+        return target is not None and target.attachment(request.attachment_id) is not None
+
+    def _work(self, request: pb.StepMoveRequest) -> pb.MoveWork | None:
+        transfer = self._open_move(request.transfer_id)
+        volumes, move, run = self._state.volumes, move_of(transfer), self._moves.run_of(transfer)
+        if transfer.has_switched:
+            return None
+        if not self._has_target(transfer, request):
+            return pb.MoveWork(target_name=volumes[move.target_id].name)
+        had_worker, run.asked_at = run.has_worker, clock.monotonic()
+        if not had_worker:
+            self._replicator.watches.notify(Changes(volumes={transfer.volume_id}))
+        snapshot, base = volumes.get(transfer.snapshot_id), volumes.get(move.copied_id)
+        if snapshot is None or move.offset_bytes >= snapshot.size_bytes:
+            return None
+        is_frozen = move.step is PoolMoveStep.FROZEN
+        return pb.MoveWork(
+            snapshot_name=snapshot.name,
+            snapshot_id=snapshot.volume_id,
+            base_id=move.copied_id,
+            base_size_bytes=base.size_bytes if base else 0,
+            offset_bytes=move.offset_bytes,
+            copied_bytes=move.copied_bytes,
+            gives_way=run.is_in_use and not (move.write_bandwidth or is_frozen),
+            is_last=is_frozen,
+        )
