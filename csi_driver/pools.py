@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from csi_driver.failures import invalid
+from csi_driver.failures import invalid, unavailable
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.space import free_bytes, usable_bytes
+from curve_py.rules.space import free_bytes
 from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.types import volume_uuid
 
@@ -20,10 +20,20 @@ DEFAULT_POOL = "default"
 class PoolView:
     name: str
     zones: frozenset[str]
-    free_bytes: int  # replicas and failure domains taken into account
+    disk_free_bytes: int | None  # the leader's figure, without the pool's limits; None: unknown
     is_full: bool  # at least one of its stores is
     provisionable_bytes: int | None  # what its limits still admit; None: it has none
     even_free_bytes: int  # what evenly spread writes can add before the first store is full
+
+    @property
+    def free_bytes(self) -> int:
+        """Raises CsiError (UNAVAILABLE), on which Kubernetes keeps the capacity that it knew."""
+        if self.disk_free_bytes is None:
+            raise unavailable(
+                f"The free space of pool '{self.name}' is not known yet, because the leading "
+                "metaserver was just elected or awaits its upgrade. Try again."
+            )
+        return self.disk_free_bytes
 
 
 class Pools:
@@ -37,18 +47,17 @@ class Pools:
         answer = await self._client.call("ListChunkservers", pb.ListChunkserversRequest())
         members = frozenset(pool.store_ids)
         servers = [each for each in answer.chunkservers if each.store_id in members]
-        replicas = pool.replica_count
-        lost = (pb.CHUNKSERVER_STATE_GONE, pb.CHUNKSERVER_STATE_FAILED)
-        known = [s for s in servers if s.state not in lost and s.usage.capacity_bytes]
-        sizes = [(each, free_bytes(each.usage)) for each in known]
-        free = usable_bytes(sizes, pool.failure_domain, replicas)
+        known = [each for each in servers if each.usage.capacity_bytes]
+        free = pool.disk_free_bytes if pool.HasField("disk_free_bytes") else None
         up = [each.usage for each in known if each.state == pb.CHUNKSERVER_STATE_UP]
         # Stores get replicas in proportion to their capacity, so the fullest one decides.
         capacity = sum(usage.capacity_bytes for usage in up)
         even = min((capacity * free_bytes(each) // each.capacity_bytes for each in up), default=0)
         zones, is_full = frozenset(s.zone for s in servers), any(s.usage.full for s in servers)
         admitted = pool.provisionable_bytes if pool.HasField("provisionable_bytes") else None
-        return PoolView(pool.name, zones, free, is_full, admitted, min(free, even // replicas))
+        even //= pool.replica_count
+        even = even if free is None else min(free, even)
+        return PoolView(pool.name, zones, free, is_full, admitted, even)
 
     async def record(self, name: str) -> pb.Pool:
         """Raises CsiError (INVALID_ARGUMENT)."""

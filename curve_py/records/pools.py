@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,3 +37,7 @@ class PoolInfo:
     replicas_fewest: int = 0  # that one of its copysets has; `replica_count` unless that changes
     replicas_most: int = 0
     locality: str = "off"  # off, zone, host
+    # Bytes of one replica. They change with each write, so comparisons ignore them.
+    used_bytes: int | None = field(default=None, compare=False)  # None: not known yet
+    free_bytes: int | None = field(default=None, compare=False)  # still writable
+    disk_free_bytes: int | None = field(default=None, compare=False)  # without limits

@@ -82,6 +82,35 @@ def usable_bytes(sizes: Collection[tuple[Located, int]], level: str, replica_cou
     return min(sum(falling[whole:]) // (replica_count - whole) for whole in range(replica_count))
 
 
+def storable_bytes(
+    rooms: Collection[tuple[Located, int]],
+    members: Collection[Located],
+    level: str,
+    replica_count: int,
+) -> int:
+    """How much data a pool can hold in these rooms. `members` have its replicas now.
+
+    Without a spare domain, the replica of a lost domain stays missing and takes no room.
+    """
+    stores = [*rooms, *((store, 0) for store in members)]
+    level = _domains(stores, level, replica_count)[0]
+    count = min(replica_count, len({domain_at(store, level) for store, _ in rooms}))
+    return usable_bytes(rooms, level, count) if count else 0
+
+
+def within_limits(
+    disk_free_bytes: int, used_bytes: int, provisioned_bytes: int, provisionable_bytes: int | None
+) -> int:
+    """The free space of a pool whose limits admit `provisionable_bytes` more of volumes.
+
+    Users can fill those volumes and the rest of the present ones. `used_bytes` includes snapshots
+    and the trash, which no limit counts, so with those the result is too low rather than too high.
+    """
+    if provisionable_bytes is None:
+        return disk_free_bytes
+    return min(disk_free_bytes, provisionable_bytes + max(0, provisioned_bytes - used_bytes))
+
+
 def unusable_by_store(
     sizes: Collection[tuple[Located, int]], level: str, replica_count: int
 ) -> dict[bytes, int]:

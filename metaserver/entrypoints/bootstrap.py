@@ -103,6 +103,7 @@ from metaserver.features.status.operator_rpc import OperatorCalls
 from metaserver.features.status.roll_call import RollCall
 from metaserver.features.status.rpc import StatusCalls
 from metaserver.features.status.transfer_metrics import TransferMetrics
+from metaserver.features.status.volume_metrics import VolumeMetrics
 from metaserver.features.transfers.rpc import TransferCalls
 from metaserver.features.transfers.workers import Workers
 from metaserver.features.trash.duties import TrashKeeper
@@ -129,6 +130,7 @@ class Parts:
     status: StatusCalls
     servicer: Servicer
     cluster_metrics: ClusterMetrics
+    volume_metrics: VolumeMetrics
     collectors: Sequence[Collector]
 
 
@@ -236,6 +238,8 @@ def assemble(
         meta, credential, settings.advertised, operator, *heard, roll_call, lambda: servicer
     )
     health_metrics = HealthMetrics(replicator, verdicts.evaluate)
+    conditions = ConditionCalls(meta, credential, workers, shares, gateways)
+    volume_metrics = VolumeMetrics(replicator, conditions, workers, sightings, notes)
     replicator.duties = [
         meta.found_cluster,  # first, because it empties `health`
         clocks.run,
@@ -273,6 +277,7 @@ def assemble(
         operator.while_leading,
         devices.while_leading,
         health_metrics.while_leading,
+        volume_metrics.while_leading,
     ]
     base = meta, credential
     maintenance = Maintenance(meta, ask_statuses)
@@ -303,7 +308,6 @@ def assemble(
         settings.recovery.limits,
         copy_trouble=copy_keeper.trouble,
     )
-    conditions = ConditionCalls(*base, workers, shares, gateways)
     calls = [
         VolumeCalls(*base, shares.check_unmounted, clocks),
         AttachmentCalls(*base, Attachments(meta), exports.publish, exports.check_disconnected),
@@ -351,4 +355,4 @@ def assemble(
     ]
     servicer: Servicer = Servicer(replicator, [*calls, exports, tasks, keys, status, verdicts])
     services = node, replicator, meta, recovery, security, gateway, child_worker
-    return Parts(*services, status, servicer, cluster_metrics, collectors)
+    return Parts(*services, status, servicer, cluster_metrics, volume_metrics, collectors)

@@ -235,6 +235,7 @@ async def serve(
     http = MetaserverHttpPort(
         registry,
         parts.cluster_metrics,
+        parts.volume_metrics,
         OnDemandApi(replicator, listed.staying_addresses, credential, gatekeeper),
         lambda: HttpHealth(
             bool(replicator.leader_id), "leader known" if replicator.leader_id else "no leader"

@@ -4,7 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from prometheus_client import CollectorRegistry, PlatformCollector, ProcessCollector
+from prometheus_client import (
+    CONTENT_TYPE_LATEST,
+    CollectorRegistry,
+    PlatformCollector,
+    ProcessCollector,
+    generate_latest,
+)
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 from starlette.requests import Request
@@ -15,6 +21,7 @@ from curve_py.service.metric_spec import declare
 from metaserver.domain.ports import RaftNode
 from metaserver.entrypoints.rest.on_demand import OnDemandApi
 from metaserver.features.status.cluster_metrics import ClusterMetrics
+from metaserver.features.status.volume_metrics import VolumeMetrics
 from metaserver.service.replicator import Replicator
 
 _GAUGES = declare(
@@ -97,11 +104,13 @@ class MetaserverHttpPort(HttpPort):
         self,
         registry: CollectorRegistry,
         cluster: ClusterMetrics,
+        volumes: VolumeMetrics,
         api: OnDemandApi,
         health: Callable[[], Health],
     ) -> None:
         super().__init__(registry, health)
         self._cluster = cluster
+        self._volumes = volumes
         self._api = api
         self.app.router.default = api
 
@@ -111,4 +120,5 @@ class MetaserverHttpPort(HttpPort):
 
     async def _metrics(self, request: Request) -> Response:
         await self._cluster.refresh()
-        return await super()._metrics(request)
+        volumes = await self._volumes.page() if self._cluster.is_served else b""
+        return Response(generate_latest(self._registry) + volumes, media_type=CONTENT_TYPE_LATEST)

@@ -439,6 +439,8 @@ def test_pools_shares_and_the_trash(page, cluster):
         button(page, "Save").click()
         expect(row(page, "default")).to_contain_text(f"1 TiB2d{locality}")
     act(page, "Create pool", "spare")
+    act(page, "Settings spare", "7MiB")
+    expect(row(page, "spare")).to_contain_text("0 B7 MiB")  # used and free
     button(page, "Sort by Name").click()
     button(page, "Sort by Name").click()
     expect(page.locator("tbody td:first-child")).to_have_text(["spare", "default"])

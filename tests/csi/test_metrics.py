@@ -17,6 +17,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.local.ports import free_addresses
+from curve_py.records.policies import PROTECTION_STATES
 from curve_py.rules.health.findings import CODES, report_of
 from curve_py.rules.health.operator import reported
 from curve_py.rules.health.remedies import do, wait
@@ -24,7 +25,7 @@ from metaserver.features.gateways import metrics as gateway_metrics
 from metaserver.features.mirrors import metrics as mirror_metrics
 from metaserver.features.mirrors.sightings import STATES
 from metaserver.features.shares import metrics as share_metrics
-from metaserver.features.status import cluster_metrics, health_metrics
+from metaserver.features.status import cluster_metrics, health_metrics, volume_metrics
 
 PROMTOOL = Path(os.environ.get("CURVE_BUILD", "build")) / "bin" / "promtool"
 ALERTS = Path(__file__).parents[2] / "deploy/helm/curve/files/alerts.yaml"
@@ -93,6 +94,9 @@ def test_every_series_that_an_alert_selects_is_exported(pages):
     resting = (spec for spec in cluster_metrics.METRICS if "host" in spec.labels)
     for spec in (*share_metrics.METRICS, *gateway_metrics.METRICS, *resting):
         exported += spec.family([(spec.labels, 0)]).samples
+    for spec in volume_metrics.METRICS:  # It has no backup either.
+        states = [(["p", "v", state][: len(spec.labels)], 0) for state in PROTECTION_STATES]
+        exported += spec.family(states).samples
     for spec in mirror_metrics.METRICS:
         states = [(["m", state][: len(spec.labels)], 0) for state in STATES]
         exported += spec.family(states).samples

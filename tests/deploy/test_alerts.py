@@ -222,6 +222,55 @@ CASES = {
 }
 
 
+def protection(name, **hours):
+    """A volume with data that is in each state for so many hours, with a sample every 5 minutes."""
+    found, begun = [], 0
+    for state, count in hours.items():
+        if state != "absent":
+            values = f"_x{begun} " * bool(begun) + f"1x{12 * count - 1}"
+            labels = {"volume": name, **POOL}
+            found.append(series("curve_volume_protection", values, state=state, **labels))
+        begun += 12 * count
+    return [*found, series("curve_volume_used_bytes", "1x999", volume=name, **POOL)]
+
+
+def backed_up(days_ago):
+    name = "curve_volume_last_backup_timestamp_seconds"
+    return [series(name, f"{-days_ago * 86400}x999", volume="v", **POOL)]
+
+
+OTHERS = protection("a", protected=80) + protection("b", protected=80)
+# For each alert: the first and the last hour in which it fires, the series that make it fire, and
+# sets of series that never do.
+OVER_DAYS = {
+    "CurveVolumesLostProtection": (
+        (32, 53),
+        protection("v", protected=30, unprotected=50),
+        protection("v", unprotected=80),
+        protection("v", protected=30),  # deleted, or in the trash
+        protection("v", protected=30, failing=50),
+        protection("v", snapshots_only=30, unprotected=50),
+    ),
+    "CurveNewVolumesUnprotected": (
+        (28, 49),
+        OTHERS + protection("v", absent=2, unprotected=78),
+        protection("v", absent=2, unprotected=78),  # a cluster without backups
+        OTHERS + protection("v", unprotected=80) + protection("w", unprotected=80),
+        OTHERS + protection("v", absent=2, unprotected=23),  # scratch
+        OTHERS + protection("v", absent=2, unprotected=78)[:-1],  # empty
+        OTHERS + protection("v", unprotected=2, pending=30, protected=48),
+        OTHERS + protection("v", snapshots_only=80),
+    ),
+    "CurveBackupsOld": (
+        (26, 59),
+        protection("v", failing=60, protected=20) + backed_up(6),
+        protection("v", protected=80) + backed_up(20),  # monthly
+        protection("v", unprotected=80) + backed_up(300),  # once, by hand
+        protection("v", failing=80) + backed_up(1),
+    ),
+}
+
+
 def firing(alert, minutes, labels):
     """Expects `alert` to fire with `labels` at that time, or with `labels` None, not to fire."""
     samples = []
@@ -256,7 +305,7 @@ def check(tmp_path):
     return run
 
 
-@pytest.mark.parametrize("alert", RULES)
+@pytest.mark.parametrize("alert", [each for each in RULES if each not in OVER_DAYS])
 def test_an_alert_fires_after_its_wait_and_only_for_its_cause(check, alert):
     minutes, labels, bad, *harmless = CASES[alert]
     waits_then_fires = [firing(alert, minutes - 0.5, None), firing(alert, minutes, labels)]
@@ -268,6 +317,60 @@ def test_an_alert_fires_after_its_wait_and_only_for_its_cause(check, alert):
         ),
         only=alert,
     )
+
+
+@pytest.mark.parametrize("alert", OVER_DAYS)
+def test_an_alert_about_protection_fires_for_a_time_and_only_for_its_cause(check, alert):
+    (first, last), bad, *harmless = OVER_DAYS[alert]
+    hours = {first - 2: None, first: POOL, last: POOL, last + 2: None}
+    tests = [(bad, [firing(alert, 60 * hour, labels) for hour, labels in hours.items()])]
+    never = {"expr": "count_over_time(ALERTS[80h])", "eval_time": "79h", "exp_samples": []}
+    tests += [(each, [never]) for each in harmless]
+    cases = ({"interval": "5m", "input_series": s, "promql_expr_test": t} for s, t in tests)
+    check(*cases, only=alert, every="30m")
+
+
+def test_a_change_of_leader_does_not_disturb_an_alert_about_protection(check):
+    alert, labels = "CurveBackupsOld", {"volume": "v", **POOL}
+    inputs = []
+    for instance, values in (("a", "{}x140 stale"), ("b", "_x146 {}x40")):
+        labels["instance"] = instance
+        name = "curve_volume_last_backup_timestamp_seconds"
+        inputs.append(series(name, values.format(-8 * 86400), **labels))
+        inputs.append(
+            series("curve_volume_protection", values.format(1), state="failing", **labels)
+        )
+    throughout = [firing(alert, minutes, POOL) for minutes in range(68, 80)]
+    check({"input_series": inputs, "promql_expr_test": throughout}, only=alert)
+
+
+@pytest.mark.parametrize(
+    ("free", "capacity", "stores", "days"),
+    [
+        ("3168-1x288", "9000x288", "3x288", 10),
+        ("3168x288", "9000x288", "3x288", 365),
+        ("3168+1x288", "9000x288", "3x288", 365),
+        ("200-1x200 0x88", "9000x288", "3x288", 0),
+        ("3168-1x99 5948-1x188", "9000x99 12000x188", "3x288", 20),  # a disk has grown
+        # A new disk counts as capacity only when it has a replica.
+        ("3168-1x99 5948-1x188", "9000x119 12000x168", "3x99 4x188", 20),
+        ("3168-1x99 stale _ _ 3065-1x185", "9000x99 stale _ _ 9000x185", "3x288", 10),
+        ("_x288 3168", "_x288 9000", "_x288 3", -1),  # too little history
+    ],
+)
+def test_the_dashboard_says_in_how_many_days_a_pool_is_full(check, free, capacity, stores, days):
+    panels = json.loads((CHART / "files/grafana-dashboard.json").read_text())["panels"]
+    [panel] = (each for each in panels if each["title"] == "Days until a pool is full")
+    query = panel["targets"][0]["expr"].replace("$job", "curve")
+    inputs = [
+        series("curve_pool_disk_free_bytes", free, **POOL),
+        series("curve_pool_capacity_bytes", capacity, **POOL),
+        series("curve_cluster_chunkservers", stores, state="up"),
+    ]
+    expected = [{"labels": '{pool="p"}', "value": days}]
+    test = {"expr": f"round({query}, 0.5)", "eval_time": "1d", "exp_samples": expected}
+    case = {"interval": "5m", "input_series": inputs, "promql_expr_test": [test]}
+    check(case, only="CurvePoolFull", every="1d")
 
 
 def test_every_finding_raises_one_alert_and_no_notice_does(check):
@@ -314,4 +417,4 @@ def test_an_alert_says_what_happened_and_what_to_do(check):
         assert rule["annotations"].keys() == {"summary", "remedy"}, alert
         assert rule["labels"]["severity"] in ("warning", "critical"), alert
         for label in re.findall(r"\$labels\.(\w+)", rule["annotations"]["summary"]):
-            assert label in CASES[alert][1], alert
+            assert label in (POOL if alert in OVER_DAYS else CASES[alert][1]), alert

@@ -48,6 +48,8 @@ _POOL_FIELDS = (
     "shared_zones",
     "placement_warning",
     "disk_class",
+    "used_bytes",
+    "free_bytes",
     "provisionable_bytes",
     "trash_count",
 )
@@ -169,6 +171,8 @@ def _pool_lines(pool: PoolInfo) -> Iterator[str]:
             break_on_hyphens=False,
             break_long_words=False,
         )
+    if pool.used_bytes is not None and pool.free_bytes is not None:
+        yield f"{_INDENT}{format_size(pool.used_bytes)} used, {format_size(pool.free_bytes)} free"
 
 
 def _replicas(count: int) -> str:

@@ -10,6 +10,12 @@ from curve_py.cli.pool.growth_text import growth_sentence
 from curve_py.cli.pool.settings import settings_sentences
 from curve_py.client import Cluster
 from curve_py.records.pools import PoolInfo
+from curve_py.sizes import format_size
+
+_COLUMNS = (
+    *("name", "state", "#used", "#free", "#copysets", "#replicas", "+#chunkservers", "#volumes"),
+    "failure domain",
+)
 
 
 def run(
@@ -17,17 +23,18 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """List pools with their copysets and volumes."""
+    """List pools with their used and free space."""
     with Cluster.connect(dir) as cluster:
         pools = cluster.pools()
     output = Output(json, wide)
     output.table(
         {"pools": [asdict(pool) for pool in pools]},
-        ("name", "state", "#copysets", "#replicas", "+#chunkservers", "#volumes", "failure domain"),
+        _COLUMNS,
         [
             (
                 pool.name,
                 pool.state,
+                *("?" if n is None else format_size(n) for n in (pool.used_bytes, pool.free_bytes)),
                 pool.copyset_count,
                 pool.replica_count,
                 len(pool.store_ids),

@@ -17,7 +17,7 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Show one pool: its layout, limits and trash."""
+    """Show one pool: its space, layout, limits and trash."""
     with Cluster.connect(dir) as cluster:
         pool = find_pool(cluster, name)
     show_record(Output(json), "pool", asdict(pool))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.client.core.requests import check_positive
 from curve_py.errors import InvalidError
@@ -10,6 +12,8 @@ from curve_py.records.by_name import record_from
 from curve_py.records.pools import PoolInfo
 from curve_py.rules.health.placement import placement_warning
 from curve_py.types import uuid_text
+
+_OPTIONAL: Final = ("provisionable_bytes", "used_bytes", "free_bytes", "disk_free_bytes")
 
 
 def pools() -> Operation[list[PoolInfo]]:
@@ -100,7 +104,5 @@ def pool_info(message: pb.Pool) -> PoolInfo:
         replicas_fewest=message.replicas_fewest or message.replica_count,
         replicas_most=message.replicas_most or message.replica_count,
         locality=message.locality or "off",
-        provisionable_bytes=(
-            message.provisionable_bytes if message.HasField("provisionable_bytes") else None
-        ),
+        **{name: getattr(message, name) if message.HasField(name) else None for name in _OPTIONAL},
     )

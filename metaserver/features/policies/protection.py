@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import heapq
 from collections import Counter
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import AsyncIterator, Container, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from curve_py import clock
@@ -66,6 +66,14 @@ class Protection:
             if len(later) > len(listed):
                 answer.next = short_id * len(STATES) + rank
         return answer
+
+    async def of_each(self, ids: Sequence[int]) -> AsyncIterator[tuple[Volume, str, int]]:
+        """Each of these volumes that still exists, its state, and the time of its newest backup."""
+        suspects = set(await find_suspects(self._state, self._workers))
+        async for volume_id in in_slices(ids):
+            if volume := self._state.find_volume("", volume_id):
+                verdict, _ = self._judge(volume, is_suspect=volume_id in suspects)
+                yield volume, verdict, self._backup_at_ms(volume)
 
     def _admitted(self, request: pb.ListProtectionRequest) -> Sequence[int]:
         state = self._state

@@ -35,7 +35,9 @@ from metaserver.features.pools.protection import (
     implied_domain,
 )
 from metaserver.features.pools.records import FailureDomain, Growth, Pool, PoolSettings
+from metaserver.features.pools.space import filling_of
 from metaserver.service.acting_key import own_pool
+from metaserver.service.health import Heard
 from metaserver.service.metaserver import DEFAULT_POOL, error_of
 from metaserver.service.passes import until
 
@@ -176,11 +178,12 @@ class PoolCalls(Calls):
     async def ListPools(self, request: pb.ListPoolsRequest, _: Any) -> pb.ListPoolsResponse:
         state = await self._replicator.read_barrier()
         own = (each for each in state.pools.values() if own_pool() in ("", each.name))
-        return pb.ListPoolsResponse(pools=[pool_message(state, each) for each in own])
+        heard = self._meta.health.live()
+        return pb.ListPoolsResponse(pools=[pool_message(state, each, heard) for each in own])
 
     def _pool_message(self, pool_id: int) -> pb.Pool:
         state = self._state
-        return pool_message(state, state.pools[pool_id])
+        return pool_message(state, state.pools[pool_id], self._meta.health.live())
 
     @rpc(ADMINS | to(*MOUNTERS, when=automatic_headroom), VOLUME)
     async def OpenHeadroom(self, request: pb.OpenHeadroomRequest, _: Any) -> pb.VolumeHeadroom:
@@ -188,7 +191,7 @@ class PoolCalls(Calls):
         return await self._headroom.open(volume, request.seconds, request.automatic)
 
 
-def pool_message(state: MetaState, pool: Pool) -> pb.Pool:
+def pool_message(state: MetaState, pool: Pool, heard: Heard) -> pb.Pool:
     held = Counter(store for c in state.copysets_of(pool) for store in state.members_of(c))
     forming = pb.POOL_STATE_READY if pool.is_ready else pb.POOL_STATE_FORMING
     chunkservers = state.chunkservers
@@ -200,6 +203,10 @@ def pool_message(state: MetaState, pool: Pool) -> pb.Pool:
     others = neighbours(state, pool.settings, pool.pool_id)
     counts = {len(copyset.replicas) for copyset in state.copysets_of(pool)}
     provisionable = quotas.provisionable_bytes(state, pool)
+    provisioned = state.provisioned_bytes[pool.pool_id]
+    space = filling_of(
+        pool, state.copysets_of(pool), chunkservers, heard, provisioned, provisionable
+    )
     return pb.Pool(
         id=pool.pool_id,
         name=pool.name,
@@ -220,7 +227,10 @@ def pool_message(state: MetaState, pool: Pool) -> pb.Pool:
         copysets_forming=pool.copyset_count - pool.usable_count,
         advised_copyset_count=advised_count(disks, pool.replica_count, others),
         settings=asdict(pool.settings),
-        provisioned_bytes=min(state.provisioned_bytes[pool.pool_id], QUOTA_BYTES_MAX),
+        provisioned_bytes=min(provisioned, QUOTA_BYTES_MAX),
+        used_bytes=space.used_bytes if space.is_known else None,
+        free_bytes=space.free_bytes if space.is_known else None,
+        disk_free_bytes=space.disk_free_bytes if space.is_known else None,
         capacity_bytes=quotas.capacity_bytes(state, pool),
         provisionable_bytes=provisionable and min(provisionable, QUOTA_BYTES_MAX),
         trash_count=len(state.snapshots.find(By.POOL_TRASH, pool.pool_id)),

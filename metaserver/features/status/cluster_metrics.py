@@ -12,6 +12,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict
+from typing import NamedTuple
 
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
@@ -23,6 +24,7 @@ from curve_py.service.metric_spec import MetricSpec, declare
 from curve_py.volume_map import split_address
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.placement import find_sharing
+from metaserver.domain.quotas import provisionable_bytes
 from metaserver.domain.state import MetaState
 from metaserver.domain.tables import Tables
 from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
@@ -73,8 +75,8 @@ _MEMORY_LOW = MetricSpec(
 _FINDINGS = MetricSpec(
     "curve_cluster_scrub_findings",
     "gauge",
-    "Corruption that scrub or a read has found, by kind: `damaged_sectors`, `repairs_failed`, "
-    "`damaged_pages` or `chunks_differ`. A later scrub of the store, or its restart, clears it.",
+    "Corruption found: `damaged_sectors`, `repairs_failed`, `damaged_pages` or `chunks_differ`. "
+    "The store's next scrub or restart clears it.",
     ("kind",),
 )
 _POOL = declare(
@@ -96,11 +98,13 @@ _POOL = declare(
     volumes="Volumes in the pool.",
     volume_bytes="Sum of the sizes of the pool's volumes.",
     used_bytes="Space that one replica of the pool's data takes.",
+    free_bytes="Data that users can still write.",
+    disk_free_bytes="The same without the pool's limits.",
     capacity_bytes="Data that fits on the pool's stores, with its replicas in different failure "
     "domains. Pools on the same stores share it.",
     fill_ratio="Used and reserved share of the pool's fullest store, from 0 to 1.",
-    overcommit_ratio="Space that the pool's stores would need if the volumes of all pools were "
-    "fully written, divided by their usable capacity.",
+    overcommit_ratio="Space that all pools' volumes could take on the pool's stores, divided by "
+    "their usable capacity.",
     headroom_bytes="Space left for emptying a full pool, on the pool's store that has the least.",
 )
 _RECOVERY = declare(
@@ -109,7 +113,7 @@ _RECOVERY = declare(
     moves_running="Replicas that are being rebuilt or moved.",
     moves_queued="Replicas that wait to be rebuilt or moved.",
     left_bytes="Bytes that running and queued moves still have to copy.",
-    bytes_per_second="Rate at which moves have copied data in the last 30 seconds.",
+    bytes_per_second="Copy rate of moves in the last 30 seconds.",
 )
 METRICS = (
     *(_CHUNKSERVERS, _RESTING, _RESTING_HOSTS, _DRAINING, _UNFIT, _MEMORY_LOW, _FINDINGS),
@@ -117,6 +121,12 @@ METRICS = (
     *_RECOVERY.values(),
     _STALL,
 )
+
+
+class PoolVolumes(NamedTuple):
+    volume_count: int
+    size_bytes: int
+    provisionable_bytes: int | None
 
 
 class ClusterMetrics(Collector):
@@ -175,13 +185,17 @@ def _has_listened_enough(tables: Tables, heard: Heard) -> bool:
     )
 
 
-def volumes_by_pool(state: MetaState) -> dict[int, tuple[int, int]]:
-    """Their number and their bytes."""
-    return {i: (state.volume_count(i), state.provisioned_bytes[i]) for i in state.pools}
+def volumes_by_pool(state: MetaState) -> dict[int, PoolVolumes]:
+    return {
+        i: PoolVolumes(
+            state.volume_count(i), state.provisioned_bytes[i], provisionable_bytes(state, pool)
+        )
+        for i, pool in state.pools.items()
+    }
 
 
 def measure(
-    tables: Tables, heard: Heard, volumes: Mapping[int, tuple[int, int]], progress: Progress
+    tables: Tables, heard: Heard, volumes: Mapping[int, PoolVolumes], progress: Progress
 ) -> Iterator[Metric]:
     """The metrics but that of stalls. Pure; it looks at each copyset."""
     servers = [server for server in tables.chunkservers.values() if not server.is_removed]
@@ -230,13 +244,14 @@ def _hosts(servers: Iterable[Chunkserver]) -> set[str]:
 
 
 def _pool_values(
-    tables: Tables, heard: Heard, volumes: Mapping[int, tuple[int, int]]
+    tables: Tables, heard: Heard, volumes: Mapping[int, PoolVolumes]
 ) -> Iterator[tuple[str, dict[str, float]]]:
     """The name of each pool, and its values by the keys of _POOL."""
-    volume_bytes = {pool_id: size_bytes for pool_id, (_, size_bytes) in volumes.items()}
+    volume_bytes = {pool_id: each.size_bytes for pool_id, each in volumes.items()}
+    provisionable = {pool_id: each.provisionable_bytes for pool_id, each in volumes.items()}
     conditions = count_by_pool(tables, heard)
     planned = count_planned(tables, heard)
-    spaces = space_by_pool(tables, heard, volume_bytes)
+    spaces = space_by_pool(tables, heard, volume_bytes, provisionable)
     for pool_id, pool in tables.pools.items():
         counts = conditions[pool_id]
         is_by_zone = pool.failure_domain is FailureDomain.ZONE
@@ -248,7 +263,7 @@ def _pool_values(
             "copysets_without_leader": counts.without_leader,
             "copysets_sharing_server": _sharing(tables, pool, FailureDomain.SERVER),
             "copysets_sharing_zone": is_by_zone and _sharing(tables, pool, FailureDomain.ZONE),
-            "volumes": volumes[pool_id][0],
+            "volumes": volumes[pool_id].volume_count,
             "volume_bytes": volume_bytes[pool_id],
         }
         yield pool.name, values

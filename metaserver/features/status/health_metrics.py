@@ -29,8 +29,8 @@ SUBJECTS_MAX = 50
 _STATUS = MetricSpec(
     "curve_health_status",
     "gauge",
-    "The verdict of `curve health`: 0 for OK, 1 for WARN, 2 for ERROR. It is absent if the leader "
-    f"has not finished an evaluation for {STALE_SECONDS:g} s.",
+    "The verdict of `curve health`: 0 for OK, 1 for WARN, 2 for ERROR. It is absent after "
+    f"{STALE_SECONDS:g} s without an evaluation.",
 )
 _FINDING = MetricSpec(
     "curve_health_finding",

@@ -16,6 +16,7 @@ from curve_py.rules.space import refuses_writes, unusable_by_store, usable_bytes
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.tables import Tables
 from metaserver.features.pools.records import Copyset
+from metaserver.features.pools.space import filling_of
 from metaserver.service.health import Heard
 
 
@@ -25,6 +26,8 @@ class PoolSpace:
 
     capacity_bytes: int
     used_bytes: int
+    free_bytes: int
+    disk_free_bytes: int
     fill_ratio: float  # of its fullest store
     overcommit_ratio: float  # above 1, its stores cannot hold all volumes fully written
     stores_full: int
@@ -33,9 +36,13 @@ class PoolSpace:
 
 
 def space_by_pool(
-    tables: Tables, heard: Heard, volume_bytes: Mapping[int, int]
+    tables: Tables,
+    heard: Heard,
+    volume_bytes: Mapping[int, int],
+    provisionable: Mapping[int, int | None] | None = None,
 ) -> dict[int, PoolSpace]:
-    """By pool id. `volume_bytes` is the sum of the sizes of the volumes, also by pool id.
+    """By pool id. `volume_bytes` is the sum of the sizes of the volumes, and `provisionable`
+    is what the limits still admit, both also by pool id.
 
     A store that is down counts with its last report. One that is gone or has failed has no usage.
     """
@@ -68,9 +75,13 @@ def space_by_pool(
         shared_bytes = sum(size - unusable.get(server.store_id, 0) for server, size in sizes)
         reported = [usages[store_id] for store_id in stores if store_id in usages]
         promised = sum(promised_bytes[store_id] for store_id in stores)
+        limits = volume_bytes.get(pool_id, 0), (provisionable or {}).get(pool_id)
+        filling = filling_of(pool, copysets[pool_id], tables.chunkservers, heard, *limits)
         spaces[pool_id] = PoolSpace(
             capacity_bytes=capacity_bytes,
-            used_bytes=sum(_used_bytes(heard, copyset) for copyset in copysets[pool_id]),
+            used_bytes=filling.used_bytes,
+            free_bytes=filling.free_bytes,
+            disk_free_bytes=filling.disk_free_bytes,
             fill_ratio=max(map(_fill_ratio, reported), default=0.0),
             overcommit_ratio=max(
                 promised / shared_bytes, volume_bytes.get(pool_id, 0) / capacity_bytes
@@ -82,11 +93,6 @@ def space_by_pool(
             headroom_bytes=min((usage.headroom_bytes for usage in reported), default=0),
         )
     return spaces
-
-
-def _used_bytes(heard: Heard, copyset: Copyset) -> int:
-    reports = (heard.report_of(store_id, copyset.copyset_id) for store_id in copyset.replicas)
-    return max((report.used_bytes for report in reports if report is not None), default=0)
 
 
 def _fill_ratio(usage: StoreUsage) -> float:

@@ -150,7 +150,7 @@ class StatusCalls(Calls):
             cluster=self._cluster_info(),
             leader=self._node_status(),
             chunkservers=servers,
-            pools=[pool_message(state, pool) for pool in state.pools.values()],
+            pools=[pool_message(state, pool, heard) for pool in state.pools.values()],
             volume_count=state.plain_volume_count,
             volume_bytes=state.volume_bytes,
             attachment_count=state.attachment_count,

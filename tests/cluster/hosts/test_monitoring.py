@@ -19,6 +19,7 @@ GUIDE = (ROOT / "docs/guides/monitoring.md").read_text()
 CONFIGURATION = textwrap.dedent(re.search(r"(?s)```yaml\n( +rule_files.*?) *```", GUIDE)[1])
 # These have series only while something is wrong or under way.
 OCCASIONAL = {"curve_health_finding", "curve_cluster_host_in_maintenance"}
+OCCASIONAL |= {"curve_volume_last_backup_timestamp_seconds"}  # test_protection.py has backups
 HOLD_PORT = """python -c '
 import socket, sys
 with socket.create_server(("10.0.0.2", 7801)):

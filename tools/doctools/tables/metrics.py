@@ -13,6 +13,7 @@ from metaserver.features.gateways import metrics as gateway_metrics
 from metaserver.features.mirrors import metrics as mirror_metrics
 from metaserver.features.shares import metrics as share_metrics
 from metaserver.features.status import cluster_metrics, health_metrics, transfer_metrics
+from metaserver.features.status import volume_metrics as each_volume
 from node_agent import metrics as agent
 
 from doctools.markdown import code, codes, prose, table
@@ -25,6 +26,7 @@ _METRICS = {
         *gateway_metrics.METRICS,
         *transfer_metrics.METRICS,
         *mirror_metrics.METRICS,
+        *each_volume.METRICS,
     ),
     "volume": volume_metrics.METRICS,
     "metaserver": metaserver.METRICS,

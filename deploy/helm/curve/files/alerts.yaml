@@ -519,3 +519,54 @@ groups:
           remedy: >-
             `curve health` names it. Check that a worker runs. If backups take longer than their
             interval, raise their rate limit or add workers.
+
+  # These count volumes by pool, so that one mistake raises one alert. The first two end by
+  # themselves after a day, because a volume may be unprotected on purpose. A new leader needs some
+  # minutes for the metrics of many volumes.
+  - name: curve-protection
+    rules:
+      - alert: CurveVolumesLostProtection
+        expr: |-
+          count by (job, pool) (
+            max by (job, pool, volume) (last_over_time(
+              curve_volume_protection{job=~"curve.*", state=~"unprotected|snapshots_only"}[5m]))
+            and on (job, volume) last_over_time(
+              curve_volume_protection{job=~"curve.*", state="protected"}[5m] offset 1d))
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Volumes of pool {{ $labels.pool }} that are no longer backed up or mirrored: {{ $value }}."
+          remedy: >-
+            `curve protection` lists them. Check their labels and the selectors of the policies.
+      - alert: CurveNewVolumesUnprotected
+        expr: |-
+          count by (job, pool) (
+            max by (job, pool, volume) (last_over_time(
+              curve_volume_protection{job=~"curve.*", state="unprotected"}[5m]))
+            and on (job, volume) last_over_time(
+              curve_volume_protection{job=~"curve.*", state="unprotected"}[5m] offset 1d)
+            and on (job, volume) last_over_time(curve_volume_used_bytes{job=~"curve.*"}[5m]) > 0
+            unless on (job, volume) last_over_time(
+              curve_volume_protection{job=~"curve.*"}[5m] offset 2d))
+          and 2 * count by (job, pool) (max by (job, pool, volume) (last_over_time(
+            curve_volume_protection{job=~"curve.*", state="protected"}[5m])))
+          > count by (job, pool) (max by (job, pool, volume) (last_over_time(
+            curve_volume_protection{job=~"curve.*"}[5m])))
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "New, unprotected volumes in the mostly protected pool {{ $labels.pool }}: {{ $value }}."
+          remedy: >-
+            `curve protection --state unprotected` lists them. Let a policy select those that matter.
+      - alert: CurveBackupsOld
+        expr: |-
+          count by (job, pool) (
+            time() - max by (job, pool, volume) (last_over_time(
+              curve_volume_last_backup_timestamp_seconds{job=~"curve.*"}[5m])) > 7 * 86400
+            and on (job, volume) last_over_time(
+              curve_volume_protection{job=~"curve.*", state="failing"}[5m]))
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Volumes of pool {{ $labels.pool }} with failing protection and a week-old backup: {{ $value }}."
+          remedy: "`curve protection --state failing` gives the cause for each."

@@ -3,10 +3,19 @@
 import { percent, size } from "../format.js";
 import { html } from "../libraries.js";
 import { Fill } from "../widgets/indicators.js";
-import { Card, countColumn, nameColumn, Table } from "../widgets/layout.js";
+import { Card, countColumn, nameColumn, sizeColumn, Table } from "../widgets/layout.js";
 import { poolStateColumn } from "./pool_state.js";
 
 /** @typedef {import("../api.js").Answer} Answer */
+
+/** A new leader does not know these for a few seconds. */
+export const poolSpaceColumns = [
+  ["Used", "used_bytes"],
+  ["Free", "free_bytes"],
+].map(([title, field]) => ({
+  ...sizeColumn(title, field),
+  cell: (pool) => (pool[field] === null ? "–" : size(pool[field])),
+}));
 
 const poolColumns = (status) => [
   nameColumn("Pool", "name"),

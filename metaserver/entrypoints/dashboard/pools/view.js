@@ -4,6 +4,7 @@ import { Action } from "../actions.js";
 import * as api from "../api.js";
 import { interval, percent, size } from "../format.js";
 import { html } from "../libraries.js";
+import { poolSpaceColumns } from "../overview/capacity.js";
 import { poolStateColumn } from "../overview/pool_state.js";
 import { Field, Optional, Select } from "../widgets/dialog.js";
 import { Fill } from "../widgets/indicators.js";
@@ -98,7 +99,7 @@ function fillColumn(chunkservers) {
     value: fullest,
     cell: (pool) => html`
       <${Fill} used=${fullest(pool)} capacity=${1} />
-      <p class="muted">Hold ${size(pool.capacity_bytes)}; the fullest is at ${percent(fullest(pool), 1)}</p>`,
+      <p class="muted">The fullest is at ${percent(fullest(pool), 1)}</p>`,
   };
 }
 
@@ -107,6 +108,7 @@ const columnsWith = (status) => [
   poolStateColumn(status),
   countColumn("Replicas", "replica_count"),
   countColumn("Volumes", "volume_count"),
+  ...poolSpaceColumns,
   fillColumn(status.chunkservers),
   sizeColumn("Provisioned", "provisioned_bytes"),
   { ...sizeColumn("Quota", "quota_bytes"), cell: (pool) => limitsOf(pool).quota },

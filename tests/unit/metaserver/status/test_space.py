@@ -8,16 +8,18 @@ from harness.models.native import FakeStore
 from harness.models.scheduler import GIB, Model
 from harness.wait import eventually_async
 
+from csi_driver.failures import CsiError
 from csi_driver.pools import Pools
 from curve_py.client.core.calls import run_async
 from curve_py.client.status import health
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.space import usable_bytes
+from curve_py.rules.space import usable_bytes, within_limits
 from metaserver.domain import machine, quotas
 from metaserver.domain.codec import encode_command
 from metaserver.domain.log_version import LOG_0_5
 from metaserver.domain.tables import Tables
+from metaserver.features.chunkservers.records import ChunkserverLife
 from metaserver.features.pools.commands import UpdatePool
 from metaserver.features.pools.records import PoolSettings
 from metaserver.features.status.pool_space import full_copysets, space_by_pool, unusable_bytes
@@ -118,6 +120,67 @@ async def test_clients_see_the_usable_capacity(unequal):
     assert (status.capacity_bytes, status.pools[0].capacity_bytes) == (768 * GIB, 256 * GIB)
     pool = await Pools(unequal.client).find("default")
     assert 250 * GIB < pool.free_bytes == pool.even_free_bytes < 251 * GIB
+
+
+async def test_the_pool_the_driver_and_the_metrics_give_one_figure(unequal):
+    await unequal.ready()
+    unequal.replica_bytes = GIB
+    pool = await eventually_async(unequal.pool, holds=lambda pool: pool.used_bytes == 8 * GIB)
+    assert pool.free_bytes == (await Pools(unequal.client).find("default")).free_bytes
+    await unequal.call("UpdatePool", pb.UpdatePoolRequest(settings={"quota_bytes": 20 * GIB}))
+    await unequal.create("a", 15 * GIB)
+    pool = await unequal.pool()
+    assert (pool.free_bytes, pool.disk_free_bytes // GIB) == (12 * GIB, 242)
+    page = (await unequal.get(0, "/metrics")).text
+    for name in ("used_bytes", "free_bytes", "disk_free_bytes"):
+        value = page.partition(f'curve_pool_{name}{{pool="default"}}')[2].split()[0]
+        assert float(value) == getattr(pool, name)
+
+
+async def test_a_new_leader_gives_no_figure_before_it_has_heard_the_stores(unequal):
+    await unequal.ready()
+    before = (await unequal.pool()).free_bytes
+    await unequal.stop(unequal.stores[1])
+    unequal.group.elect(unequal.group.nodes[1])
+    assert not (await unequal.pool()).HasField("free_bytes")
+    view = await Pools(unequal.client).find("default")
+    with pytest.raises(CsiError, match="not known yet"):
+        _ = view.free_bytes
+    await eventually_async(unequal.pool, holds=lambda p: p.free_bytes == before, pause_seconds=1)
+
+
+@pytest.mark.parametrize(
+    ("sizes", "replicas", "change", "free_gib"),
+    [
+        ((100, 100, 100, 100), 3, "", 100),
+        ((100, 100, 100, 100), 3, "drain", 67),  # the others must take its replicas
+        ((100, 100, 100, 100), 3, "silent", 67),
+        ((100, 100, 100), 3, "silent", 67),  # its replicas stay missing
+        ((100, 100, 100), 1, "", 263),
+        ((100, 100, 100), 1, "three replicas", 67),
+        ((100, 100, 100), 3, "another class", 0),
+    ],
+)
+def test_the_free_space_counts_data_where_it_will_be(sizes, replicas, change, free_gib):
+    tables = Tables.of(model_of(*sizes, replicas=replicas).state)
+    heard, (first, store) = heard_of(tables, 30), next(iter(tables.chunkservers.items()))
+    if change == "drain":
+        tables.chunkservers[first] = replace(store, life=ChunkserverLife.DRAINING)
+    elif change == "silent":
+        del heard.heartbeats[first]
+    elif change == "three replicas":
+        tables.pools[1] = replace(tables.pools[1], replica_count=3)
+    elif change == "another class":
+        tables.pools[1] = replace(tables.pools[1], settings=PoolSettings(disk_class="nvme"))
+    assert space_by_pool(tables, heard, {})[1].free_bytes // GIB == free_gib
+
+
+@pytest.mark.parametrize(
+    ("used", "provisioned", "provisionable", "free"),
+    [(10, 50, None, 100), (10, 50, 0, 40), (10, 50, 30, 70), (80, 50, 30, 30), (10, 500, 0, 100)],
+)
+def test_a_quota_leaves_what_its_volumes_can_take(used, provisioned, provisionable, free):
+    assert within_limits(100, used, provisioned, provisionable) == free
 
 
 async def test_health_warns_of_a_rebuild_only_if_there_is_a_spare_domain(unequal):
