@@ -18,7 +18,6 @@ _SHORT_SECONDS = 0.5
 _SMALL_BYTES = 1024**2  # two such rounds count as short, however slow the cluster is
 _SHRINKING = 0.7
 _BANDWIDTH_MIN = 256 * 1024
-_LIMITED_ROUNDS_MAX = 16
 _REST_SECONDS_MIN, _REST_SECONDS_MAX = 5.0, 300.0
 
 
@@ -34,20 +33,23 @@ class Pacing:
     bandwidth: int = 0  # of the volume's writes; 0: no limit
     rests_until: float = 0.0
     _rounds: list[Round] = field(default_factory=list)  # the last two
-    _limited_count: int = 0
+    _is_limit_new: bool = False  # the next round still copies what was written without it
     _rests: Backoff = field(default_factory=lambda: Backoff(_REST_SECONDS_MIN, _REST_SECONDS_MAX))
 
     def note(self, ended: Round) -> None:
         before = self._rounds[-1:]
         self._rounds = [*before, ended]
-        if self.is_short(ended.ended_at):
+        was_limit_new, self._is_limit_new = self._is_limit_new, False
+        if was_limit_new or not before or self.is_short(ended.ended_at):
             return
-        self._limited_count += bool(self.bandwidth)
-        if self._limited_count > _LIMITED_ROUNDS_MAX:
+        if ended.size_bytes <= max(_SHRINKING * before[0].size_bytes, _SMALL_BYTES):
+            return
+        if self.bandwidth == _BANDWIDTH_MIN:
             self.rest(ended.ended_at)
-        elif before and ended.size_bytes > max(_SHRINKING * before[0].size_bytes, _SMALL_BYTES):
-            rate = int(ended.size_bytes / max(ended.busy_seconds, 0.001))
-            self.bandwidth = max(min(rate, self.bandwidth or rate) // 2, _BANDWIDTH_MIN)
+            return
+        rate = int(ended.size_bytes / max(ended.busy_seconds, 0.001))
+        self.bandwidth = max(min(rate, self.bandwidth or rate) // 2, _BANDWIDTH_MIN)
+        self._is_limit_new = True
 
     def is_short(self, now: float) -> bool:
         """Whether what was written since the last snapshot can be copied in a short pause."""
@@ -62,7 +64,7 @@ class Pacing:
         return round_seconds > 2 * expected + PAUSE_SECONDS_MAX
 
     def start_over(self) -> None:
-        self.bandwidth, self._rounds, self._limited_count = 0, [], 0
+        self.bandwidth, self._rounds, self._is_limit_new = 0, [], False
 
     def rest(self, now: float) -> None:
         self.start_over()
