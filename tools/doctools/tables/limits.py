@@ -22,6 +22,7 @@ from metaserver.features.gateways.commands.gateways import EXPORTS_MAX, GATEWAYS
 from metaserver.features.policies.changes import SELECTOR_CHARACTERS_MAX
 from metaserver.features.policies.commands.policies import POLICIES_MAX
 from metaserver.features.policies.times import CRON_CHARACTERS_MAX
+from metaserver.features.pool_moves.commands import POOL_MOVES_MAX
 from metaserver.features.pools.growth import advised_count
 from metaserver.features.repositories.records import PRIVATE_KEYS_MAX, REPOSITORIES_MAX
 from metaserver.features.shares.commands.shares import CLIENTS_MAX, DIRECTORIES_MAX, NETWORKS_MAX
@@ -35,6 +36,7 @@ from metaserver.features.snapshots.commands.snapshots import (
     POLICY_GROUP_SIZE_MAX,
 )
 from metaserver.features.snapshots.host_groups import COPYSETS_PER_PLACE
+from metaserver.features.volumes.records import MOVES_MAX
 
 from doctools.markdown import table
 from doctools.quantities import count, duration
@@ -148,6 +150,7 @@ def _snapshots() -> Rows:
         ("Cron line", f"at most {CRON_CHARACTERS_MAX} characters, with a run in each year"),
         ("Backups that a schedule keeps", f"at most {types.BACKUPS_KEPT_MAX:,}"),
         ("Volumes that are being loaded", f"at most {LOADS_MAX}"),
+        ("Moves between pools", f"{POOL_MOVES_MAX} at once, and {MOVES_MAX:,} of one volume"),
         ("Rate limit of a backup or load", f"at least {format_size(types.TRANSFER_RATE_MIN)}/s"),
         ("Mirrors", f"at most {types.MIRRORS_MAX}, with the intervals of schedules"),
         (
