@@ -502,6 +502,12 @@ def test_maintenance_and_drain(page, cluster):
     assert root.chunkservers()[0].condition == "up"
 
 
+@pytest.fixture(scope="module")
+def second_pool(cluster):
+    cluster.root.create_pool("fast", copyset_count=2)
+
+
+@pytest.mark.usefixtures("second_pool")
 def test_a_key_is_offered_only_what_it_may_do(browser, cluster):
     cluster.root.volumes().create("seen", MIB)
     viewer = cluster.client("watcher", "viewer")
@@ -522,6 +528,39 @@ def test_a_key_is_offered_only_what_it_may_do(browser, cluster):
         expect(page.locator("main button:not(th *)")).to_have_count(0)
         follow(page, "Volumes")
         act(page, "Create volume", "own", "1MiB")
+        expect(button(page, "Resize")).to_be_visible()
+        expect(button(page, "Move to pool")).to_have_count(0)
+
+
+@pytest.mark.usefixtures("second_pool")
+def test_a_volume_is_moved_to_another_pool(page, cluster):
+    root, move = cluster.root, card(page, "Move to pool fast")
+    root.volumes().create("mover", 8 * MIB)
+    write(root, "mover", b"m" * MIB)
+    root.snapshots().create("mover@read")
+    open_volume(page, "mover")
+    with root.volumes().open("mover@read"):  # a move does not switch under such a reader
+        button(page, "Move to pool").click()
+        expect(page.get_by_role("dialog").get_by_role("option")).to_have_text(["fast"])
+        send(page, {})
+        expect(move).to_contain_text("Snapshot 'mover@read' is attached")
+        expect(move).to_contain_text("1 MiB of 1 MiB")
+        expect(page.get_by_text("moving to fast")).to_be_visible()
+        expect(button(page, "Move to pool")).to_have_count(0)
+        task_id = root.volumes().get("mover").move_id
+        follow(page, "Tasks")
+        expect(row(page, f"{task_id} move mover pool fast")).to_contain_text("is attached")
+        confirm(page, f"Retry task {task_id}", "Retry")
+        open_volume(page, "mover")
+        button(move, f"Cancel task {task_id}").click()
+        expect(page.get_by_role("dialog")).to_contain_text("mover stays in its pool")
+        send(page, {})
+        expect(move).to_have_count(0)
+        assert root.transfers().get(task_id).state == "cancelled"
+    confirm(page, "Move to pool", "Move")
+    expect(figure(page, "Details", "Pool")).to_have_text("fast")
+    expect(move).to_have_count(0)
+    assert read(root, "mover") == b"m" * 4096
 
 
 @pytest.mark.long

@@ -178,6 +178,7 @@ export async function ratesOf(volumeIds) {
 export const createVolume = (name, size, pool) => post("volumes", { name, size, pool });
 export const importVolume = (body, s3) => post("volumes/import", body, s3);
 export const resize = (volume, size) => post(only(volume, "/resize"), { size });
+export const move = (volume, pool) => post(only(volume, "/move"), { pool });
 export const createSnapshot = (volume, name) =>
   post(`snapshots?id=${idOf(volume)}`, { name: `${volume.name}@${name}` });
 export const clone = (source, name) => post(only(source, "/clone"), { name });

@@ -16,10 +16,14 @@ import * as bulk from "./bulk.js";
 import { Disks } from "./disks.js";
 import { Family } from "./family.js";
 import * as forms from "./forms.js";
+import { Move, MoveButton } from "./move.js";
 import { healthOf, stateOf, toneOf, useConditions, usedText } from "./state.js";
 
-/** @param {{name: string, id: number, status: api.Answer}} props Without an id, it looks one up. */
-export function VolumeDetail({ name, id, status }) {
+/**
+ * @param {{name: string, id: number, status: api.Answer, pools: string[]}} props
+ * Without an id, it looks one up.
+ */
+export function VolumeDetail({ name, id, status, pools }) {
   const { data: volume } = usePoll(() => api.volume(name, id));
   useLayoutEffect(() => {
     const isShown = location.hash.startsWith("#/volumes?"); // The user may just have left.
@@ -42,10 +46,12 @@ export function VolumeDetail({ name, id, status }) {
         <${Action} form=${bulk.snapshot([volume])}>Snapshot<//>
         <${Action} form=${bulk.backUp([volume])}>Back up<//>
         <${Action} form=${forms.clone(volume)}>Clone<//>
+        <${MoveButton} volume=${volume} pools=${pools} />
         <${Action} form=${forms.deleteVolume(volume)}>Delete<//>
       </div>
     </header>
     ${condition?.problem && trouble}
+    <${Move} volume=${volume} />
     <${VolumePlots} key=${volume.volume_id} volumeId=${volume.volume_id} />
     <div class="columns">
       <${Details} volume=${volume} condition=${condition} />

@@ -26,7 +26,9 @@ const COLUMNS = [
 
 /** @param {{volume: api.Answer, status: api.Answer}} props */
 export function Disks({ volume, status }) {
-  const { data } = usePoll(() => api.usage(volume), [volume.name], { intervalMs: INTERVAL_MS });
+  const { data } = usePoll(() => api.usage(volume), [volume.name, volume.pool], {
+    intervalMs: INTERVAL_MS,
+  });
   const known = new Map(status.chunkservers.map((store) => [store.store_id, store]));
   const rows = data?.stores.map((store) => ({ ...known.get(store.store_id), ...store }));
   return html`

@@ -58,6 +58,7 @@ export function stateOf(volume, condition) {
       ${is_exported && html`<${Badge}>NVMe/TCP<//>`}
       ${is_standby && html`<${Badge}>standby<//>`}
       ${load_id > 0 && html`<${Badge} tone="warn">${isStopped ? "incomplete" : "loading"}<//>`}
+      ${volume.move_id > 0 && html`<${Badge} tone="warn">moving to ${volume.moving_to}<//>`}
       ${flattening && html`<${Badge} tone="warn">flattening<//>`}
     </div>`;
 }

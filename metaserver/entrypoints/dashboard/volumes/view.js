@@ -9,7 +9,8 @@ export function Volumes({ status, pools, query }) {
   const name = query.get("name");
   const id = Number(query.get("id")) || 0;
   return name || id
-    ? html`<${VolumeDetail} key=${id || name} name=${name} id=${id} status=${status} />`
+    ? html`<${VolumeDetail} key=${id || name} name=${name} id=${id} status=${status}
+        pools=${pools} />`
     : html`<${VolumeList} search=${query.get("search") ?? ""} health=${query.get("health") ?? ""}
         pools=${pools} />`;
 }

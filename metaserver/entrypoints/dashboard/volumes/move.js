@@ -1,0 +1,51 @@
+// The move of a volume to another pool: the button that begins it, and the card that follows it.
+
+import { Action } from "../actions.js";
+import * as api from "../api.js";
+import { html } from "../libraries.js";
+import { usePoll } from "../poll.js";
+import * as parts from "../tasks/parts.js";
+import { PoolField } from "../widgets/dialog.js";
+import { Card } from "../widgets/layout.js";
+
+/** @param {string | undefined} claim */
+const claimWarning = (claim) =>
+  claim &&
+  html`<p class="problem warn">It holds the data of the claim ${claim}. Kubernetes does not learn
+    of this move, so prefer a VolumeAttributesClass that names the pool.</p>`;
+
+/** @type {(volume: api.Answer, pools: string[]) => import("../widgets/dialog.js").Form} */
+const move = ({ name, volume_id, pool: old, claim }, pools) => ({
+  needs: "move_volume",
+  title: `Move ${name} to another pool`,
+  explanation: `The volume and its snapshots leave pool ${old}, and its clones stay there. It can be used meanwhile. Its I/O pauses briefly at the end.`,
+  fields: html`<${PoolField} pools=${pools} />${claimWarning(claim)}`,
+  verb: "Move",
+  async submit({ pool }) {
+    const { move_id } = await api.move({ name, volume_id }, pool);
+    return move_id
+      ? `Task ${move_id} moves ${name} to pool ${pool}.`
+      : `${name} is in pool ${pool} already.`;
+  },
+});
+
+/** @param {{volume: api.Answer, pools: string[]}} props A key of one pool has no other. */
+export function MoveButton({ volume, pools }) {
+  const others = pools.filter((pool) => pool !== volume.pool);
+  if (volume.move_id || !others.length) return null;
+  return html`<${Action} form=${move(volume, others)}>Move to pool<//>`;
+}
+
+/** @param {{volume: api.Answer}} props Also shows the last move if the cluster has given it up. */
+export function Move({ volume: { volume_id, move_id } }) {
+  const options = { until: () => !move_id };
+  const { data } = usePoll(() => api.transfers(volume_id), [volume_id, move_id], options);
+  const task = data?.findLast(({ kind }) => kind === "move");
+  const isAbandoned = task?.state === "cancelled" && task.error;
+  if (!task || !(task.task_id === move_id || isAbandoned)) return null;
+  return html`
+    <${Card} title="Move to ${task.url}" aside=${html`<div class="row">${parts.buttons(task)}</div>`}>
+      <div>${parts.state(task)}</div>
+      ${!isAbandoned && parts.progress(task)}
+    <//>`;
+}
