@@ -65,7 +65,9 @@ class Pools:
         answer: pb.ListPoolsResponse = await self._client.call("ListPools", pb.ListPoolsRequest())
         pool = next((each for each in answer.pools if each.name == name), None)
         if pool is None:
-            raise invalid(f"There is no pool '{name}'. See `curve pool list`.")
+            raise invalid(
+                f"There is no pool '{name}' that the driver's key may use. See `curve pool list`."
+            )
         return pool
 
     async def uuid_of(self, volume_id: int) -> str:

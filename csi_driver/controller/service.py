@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from csi_driver import first_mount
-from csi_driver.controller import qos
+from csi_driver.controller import attributes
 from csi_driver.controller.backups import loads, remote
 from csi_driver.controller.expansion import expand_volume
 from csi_driver.controller.listing import describe_volume, list_volumes
@@ -27,7 +27,7 @@ from csi_driver.controller.snapshot_service import SnapshotController
 from csi_driver.controller.snapshots import clones, sources
 from csi_driver.controller.snapshots.records import find_volume
 from csi_driver.failures import CsiError, aborted, exhausted, invalid, not_found
-from csi_driver.pools import Pools
+from csi_driver.pools import Pools, PoolView
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.request import encryption
 from csi_driver.request.capabilities import parse_access, parse_accesses, wants_share
@@ -42,6 +42,7 @@ from csi_driver.request.handle import (
 )
 from csi_driver.request.parameters import (
     NO_ENCRYPTED_SHARES,
+    Parameters,
     parse_encrypted,
     parse_parameters,
     parse_transport,
@@ -96,7 +97,7 @@ class Controller(SnapshotController):
         wanted = parse_request(request, self._topology_key, self._server_claims)
         name = volume_name(wanted.name)
         async with self._in_flight.holding(f"volume {wanted.name}"):
-            topology = await self._topology(wanted)
+            topology = await self._topology(name, wanted)
             backup, image = wanted.parameters.schedules.backup, wanted.parameters.image
             if backup and not await self._volume_named(name):
                 bound = await remote.bound(self._client, backup)
@@ -115,7 +116,8 @@ class Controller(SnapshotController):
                     volume = await self._create(name, wanted)
                 wanted.check_served_by(volume)
                 answer = describe_volume(volume).volume
-            await qos.limit_new_volume(self._client, answer.volume_id, wanted.parameters.limits)
+            limits = wanted.parameters.limits
+            await attributes.limit_new_volume(self._client, answer.volume_id, limits)
             if joining:
                 await self._client.call("CreateMirror", joining, FENCE_SECONDS)
         answer.accessible_topology.extend(topology)
@@ -271,7 +273,7 @@ class Controller(SnapshotController):
         else:
             volume = await self._existing(request.volume_id)
         try:
-            qos.checked_limits(request.volume_id, request.mutable_parameters)
+            attributes.checked(request.volume_id, request.mutable_parameters)
             file_system = context_of(volume).get(CONTEXT_FILE_SYSTEM, "") if volume else ""
             accesses = parse_accesses(
                 request.volume_capabilities, file_system, of_share=share is not None
@@ -325,7 +327,7 @@ class Controller(SnapshotController):
             if request.volume_capabilities:
                 return response  # nothing of that kind can be made
         parameters = parse_parameters(request.parameters)
-        pool = await self._pools.find(parameters.pool)
+        pool = await self._pool_of(parameters)
         zone = request.accessible_topology.segments.get(self._topology_key)
         if zone and parameters.pool_zones_only and zone not in pool.zones:
             return response
@@ -369,7 +371,7 @@ class Controller(SnapshotController):
         if not request.volume_id:
             raise invalid("The request names no volume.")
         async with self._in_flight.holding(request.volume_id):
-            await qos.modify(self._client, request.volume_id, request.mutable_parameters)
+            await attributes.modify(self._client, request.volume_id, request.mutable_parameters)
         return csi.ControllerModifyVolumeResponse()
 
     async def ControllerGetCapabilities(
@@ -383,16 +385,22 @@ class Controller(SnapshotController):
 
     # --- Volumes --------------------------------------------------------------------------------
 
-    async def _topology(self, wanted: VolumeRequest) -> list[csi.Topology]:
+    async def _topology(self, name: str, wanted: VolumeRequest) -> list[csi.Topology]:
         """Where the volume can be used; empty: everywhere. Raises CsiError."""
         if not wanted.parameters.pool_zones_only:
             return []
-        pool = await self._pools.find(wanted.parameters.pool)
+        pool = await self._pool_of(wanted.parameters, name)
         if wanted.zones and not pool.zones.intersection(wanted.zones):
             raise exhausted(  # Kubernetes looks for another node then
                 f"Pool '{pool.name}' has no chunkservers in {', '.join(wanted.zones)}.",
             )
         return [csi.Topology(segments={self._topology_key: zone}) for zone in sorted(pool.zones)]
+
+    async def _pool_of(self, parameters: Parameters, name: str = "") -> PoolView:
+        """Where the volume with this name, or the class's share, is or would be created."""
+        name = parameters.directory.share if parameters.directory else name
+        existing = await self._volume_named(name) if name else None
+        return await self._pools.find(existing.pool_name if existing else parameters.pool)
 
     async def _volume_named(self, name: str) -> pb.Volume | None:
         try:

@@ -211,7 +211,7 @@ class ShareController:
     async def limit_capacity(
         self, response: csi.GetCapacityResponse, parameters: Parameters
     ) -> None:
-        """Narrows `response`, which describes the class's pool, to what a share can offer."""
+        """Narrows `response`, which describes the share's pool, to what a share can offer."""
         kind = parameters.directory
         if kind is None:
             smallest = csi.CapacityRange(required_bytes=1)
@@ -219,7 +219,6 @@ class ShareController:
             return
         limit_bytes = used_bytes = 0
         if share := await self._share_named(kind.share):
-            response.available_capacity = (await self._pools.find(share.pool_name)).free_bytes
             limit_bytes, used_bytes = _limit_of(share), share.report.used_bytes
         elif kind.share_bytes:
             limit_bytes = _limit(_new_share_bytes(kind), parameters.auto_grow)

@@ -36,6 +36,7 @@ from curve_py.sizes import exact_size, parse_device_sector, parse_size
 from curve_py.types import NAME_CHARACTERS_MAX, VOLUME_BYTES_MAX
 
 KUBERNETES_PREFIX = "csi.storage.k8s.io/"
+ATTRIBUTES_POOL = "attributesPool"  # in the normal form
 # A step of this form is kept as it is written, if it comes to whole bytes.
 _PLAIN_SIZE = re.compile(r"\s*[0-9]+(\.[0-9]+)?\s*([kmgtp]?b?|[kmgtp]ib?)\s*", re.IGNORECASE)
 
@@ -77,10 +78,32 @@ class DirectoryClass:
 
 
 @dataclass(frozen=True, slots=True)
+class Attributes:
+    """Of a VolumeAttributesClass, checked."""
+
+    limits: Mapping[str, int]  # by field of QosLimits
+    pool: str  # empty: it names none
+
+    def check_suits_directory(self) -> None:
+        """Raises CsiError: a claim must not change the share that other claims use too."""
+        if self.pool:
+            raise invalid(
+                "A directory of a share cannot have a pool of its own. Remove 'pool' from the "
+                "VolumeAttributesClass, and move the whole share with `curve volume move`."
+            )
+        if self.limits:
+            raise invalid(
+                "A directory of a share cannot have I/O limits of its own. Remove them from the "
+                "class, and limit the whole share with `curve volume qos`."
+            )
+
+
+@dataclass(frozen=True, slots=True)
 class Parameters:
     """Of CreateVolume, checked."""
 
-    pool: str = ""
+    class_pool: str = ""  # of the StorageClass
+    attributes_pool: str = ""  # of the VolumeAttributesClass
     stripe_unit_bytes: int = 0
     stripe_count: int = 0
     sector_bytes: int = 0
@@ -98,6 +121,11 @@ class Parameters:
     mirror: MirrorClass | None = None
     # By field of QosLimits. They can change later, so they are not in the normal form.
     limits: Mapping[str, int] = field(default_factory=dict)
+
+    @property
+    def pool(self) -> str:
+        """Of a new volume; empty: the default. An existing one may have moved."""
+        return self.attributes_pool or self.class_pool
 
     @property
     def header_bytes(self) -> int:
@@ -127,7 +155,8 @@ class Parameters:
     def normal(self) -> dict[str, str]:
         """The same for requests that mean the same."""
         return {
-            "pool": self.pool,
+            "pool": self.class_pool,
+            **({ATTRIBUTES_POOL: self.attributes_pool} if self.attributes_pool else {}),
             "stripeUnit": str(self.stripe_unit_bytes),
             "stripeCount": str(self.stripe_count),
             "accessibleFrom": "pool-zones" if self.pool_zones_only else "anywhere",
@@ -156,7 +185,8 @@ MEANINGS = {
     "fsType": "`ext4` (default) or `xfs`, in any letter case. `csi.storage.k8s.io/fstype` has the "
     "same effect.",
     "mkfsOptions": "Further options for mkfs, such as `-i 4096 -L data`.",
-    "pool": "The pool of the volume. Default: `default`.",
+    "pool": "The pool of the volume. Default: `default`. A VolumeAttributesClass can "
+    "[change it](#changing-the-pool).",
     "stripeUnit": "Consecutive bytes on one copyset. Default: `16MiB`.",
     "stripeCount": "Number of copysets, and so of leaders, that share each 16 GiB. Raise it for a "
     "volume that needs more IOPS than one leader can serve. Default: `1`.",
@@ -220,10 +250,6 @@ NO_ENCRYPTED_SHARES = (
     "A share cannot be encrypted, because its server gets no Secret. Use ReadWriteOnce, "
     "ReadOnlyMany or volumeMode Block and no parameter 'share', or a class without 'encrypted'."
 )
-NO_DIRECTORY_LIMITS = (
-    "A directory of a share cannot have I/O limits of its own. Remove them from the class, and "
-    "limit the whole share with `curve volume qos`."
-)
 
 
 def parse_parameters(
@@ -241,7 +267,7 @@ def parse_parameters(
     if accessible not in ("anywhere", "pool-zones"):
         raise invalid("accessibleFrom is 'anywhere' or 'pool-zones'.")
     return Parameters(
-        pool=ours.get("pool", ""),
+        class_pool=ours.get("pool", ""),
         stripe_unit_bytes=_size("stripeUnit", ours["stripeUnit"]) if "stripeUnit" in ours else 0,
         stripe_count=_number("stripeCount", ours.get("stripeCount", "0"), 0, 1024),
         sector_bytes=_sector_bytes(ours.get("sectorSize")),
@@ -268,15 +294,18 @@ def _sector_bytes(text: str | None) -> int:
         raise invalid(f"sectorSize: {error}") from None
 
 
-def parse_mutable_parameters(given: Mapping[str, str]) -> dict[str, int]:
-    """The limits that a VolumeAttributesClass names, by field of QosLimits. Raises CsiError."""
+def parse_mutable_parameters(given: Mapping[str, str]) -> Attributes:
+    """Raises CsiError (INVALID_ARGUMENT)."""
+    keys = ("pool", *_LIMIT_FIELDS)
     for key in sorted(given):
-        if key not in _LIMIT_FIELDS and not key.startswith(KUBERNETES_PREFIX):
+        if key not in keys and not key.startswith(KUBERNETES_PREFIX):
             raise invalid(
-                f"The parameter {key!r:.80} cannot be changed; these can: "
-                f"{', '.join(_LIMIT_FIELDS)}."
+                f"The parameter {key!r:.80} cannot be changed; these can: {', '.join(keys)}."
             )
-    return _limits(given)
+    pool = given.get("pool", "")
+    if "pool" in given and not 0 < len(pool) <= NAME_CHARACTERS_MAX:
+        raise invalid(f"pool is the name of a pool, not {pool!r:.80}. See `curve pool list`.")
+    return Attributes(_limits(given), pool)
 
 
 def _limits(given: Mapping[str, str]) -> dict[str, int]:

@@ -24,10 +24,11 @@ from csi_driver.request.capacity import check_range, in_range
 from csi_driver.request.handle import Transport, parse_snapshot_handle
 from csi_driver.request.mkfs_options import checked_mkfs_options
 from csi_driver.request.parameters import (
+    ATTRIBUTES_POOL,
     CONTEXT_KEYS,
     KUBERNETES_PREFIX,
-    NO_DIRECTORY_LIMITS,
     NO_ENCRYPTED_SHARES,
+    Attributes,
     Parameters,
     parse_mutable_parameters,
     parse_parameters,
@@ -99,6 +100,9 @@ class VolumeRequest:
         if kept == self.normal():
             return
         made, asked = json.loads(kept), json.loads(self.normal())
+        pool = getattr(volume, "pool_name", "")
+        if pool and pool == self.parameters.attributes_pool:  # it may have moved there since
+            made.setdefault("parameters", {})[ATTRIBUTES_POOL] = pool
         for what in ("capabilities", "parameters"):
             if made.get(what) != asked[what]:
                 raise already_exists(f"Volume {self.name} exists, with other {what}.")
@@ -204,12 +208,13 @@ def _check_encryptable(is_share: bool, has_image: bool) -> None:
 
 
 def _parameters_of(request: csi.CreateVolumeRequest) -> Parameters:
-    """The limits of a VolumeAttributesClass take precedence over those of the StorageClass."""
+    """A VolumeAttributesClass takes precedence over the StorageClass."""
     parameters = parse_parameters(request.parameters, request.secrets)
-    limits = {**parameters.limits, **parse_mutable_parameters(request.mutable_parameters)}
-    if parameters.directory and any(limits.values()):
-        raise invalid(NO_DIRECTORY_LIMITS)
-    return replace(parameters, limits=limits)
+    attributes = parse_mutable_parameters(request.mutable_parameters)
+    limits = {**parameters.limits, **attributes.limits}
+    if parameters.directory:
+        Attributes(limits if any(limits.values()) else {}, attributes.pool).check_suits_directory()
+    return replace(parameters, limits=limits, attributes_pool=attributes.pool)
 
 
 def _source_of(request: csi.CreateVolumeRequest) -> str:
@@ -249,6 +254,18 @@ def context_of(volume: pb.Volume | share_pb2.Share) -> dict[str, str]:
         return parse_parameters({k: v for k, v in kept.items() if k in CONTEXT_KEYS}).context()
     except (KeyError, ValueError, CsiError):
         return {}  # made by somebody else
+
+
+def pool_of_zones(volume: pb.Volume) -> str | None:
+    """The pool to whose zones the volume was bound at its creation. Empty: the default pool. None:
+    it can be used anywhere.
+    """
+    try:
+        kept = json.loads(volume.labels[LABEL_REQUEST])["parameters"]
+        pool: str = kept.get(ATTRIBUTES_POOL, kept["pool"])
+        return pool if kept["accessibleFrom"] == "pool-zones" else None
+    except (KeyError, ValueError):
+        return None  # made by somebody else
 
 
 def content_source_of(volume: pb.Volume | share_pb2.Share) -> csi.VolumeContentSource | None:

@@ -127,6 +127,24 @@ class TestWithGateways:
         assert not client.gateways().list().exports
         first.delete(volume_id)
 
+    @pytest.mark.long
+    def test_a_host_stays_connected_while_its_claim_moves(self, client, nodes):
+        node, name = nodes[0], "nvme-moved"
+        client.create_pool("fast", copyset_count=2)
+        volume_id = node.create(name, RAW, MIB, transport="nvme-tcp")
+        node.publish(volume_id, RAW)
+        with connect(client, name, host_nqn(client, name, node)) as host:
+            host.write(0, DATA)
+            node.move(volume_id, pool="fast")
+            host.write(BLOCK, DATA)
+        node.unpublish(volume_id)
+        node.publish(volume_id, RAW)
+        with connect(client, name, host_nqn(client, name, node)) as host:
+            assert host.read(0, 2 * BLOCK) == 2 * DATA
+        assert client.volumes().get(name).pool == "fast"
+        node.unpublish(volume_id)
+        node.delete(volume_id)
+
     def test_a_static_volume_is_shared_by_the_id_that_names_the_transport(self, client, nodes):
         (first, second), name = nodes, "nvme-static"
         shared = block_capability(Mode.MULTI_NODE_MULTI_WRITER)

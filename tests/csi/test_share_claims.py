@@ -177,6 +177,38 @@ def test_a_share_is_restored_and_cloned_beside_itself(shares, driver):
     driver.delete_snapshot(snapshot)
 
 
+@pytest.mark.long
+def test_shares_move_while_they_are_served(shares, driver):
+    def client(volume_id, capability=MANY):
+        driver.publish(volume_id, capability)
+        return client_of(shares, driver, shares.served(record(shares, volume_id)))
+
+    shares.curve("pool", "create", "old", "--copysets", "2", "--trash-time", "0")
+    source = driver.create("moved", MANY, MIB, pool="old")
+    with client(source) as original:
+        original.write_file("before", b"one")
+        driver.move(source, pool="default")
+        original.write_file("after", b"two")
+    assert record(shares, source).pool_name == "default"
+    clone = driver.create("back", MANY, MIB, source, pool="old")
+    with client(clone) as other:
+        assert (other.read_file("before"), other.read_file("after")) == (b"one", b"two")
+
+    # A class of directories follows its share, also when the pool that it names is gone.
+    near = {**HOMES, "share": "moved-homes", "pool": "old", "accessibleFrom": "pool-zones"}
+    first = driver.create("first-home", ONE, MIB, **near)
+    assert "whole share" in refusal(Status.INVALID_ARGUMENT, driver.modify, first, pool="default")
+    shares.curve("volume", "move", "moved-homes", "--pool", "default")
+    for volume_id in (source, clone):
+        driver.unpublish(volume_id)
+        driver.delete(volume_id)
+    eventually(lambda: shares.run("pool", "delete", "old").returncode == 0)
+    second = driver.create("second-home", ONE, MIB, **near)
+    assert driver.call("GetCapacity", csi.GetCapacityRequest(parameters=near)).available_capacity
+    for volume_id in (first, second):
+        driver.delete(volume_id)
+
+
 def test_a_share_is_restored_from_its_backup(shares, driver, tmp_path):
     def client(volume_id):
         driver.publish(volume_id, MANY)

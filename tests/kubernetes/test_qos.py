@@ -1,4 +1,4 @@
-"""The limits of a VolumeAttributesClass reach a volume through the chart's default sidecars."""
+"""A VolumeAttributesClass limits and moves a volume through the chart's default sidecars."""
 
 import json
 
@@ -50,3 +50,18 @@ def test_a_class_limits_a_new_claim_and_is_changed_while_in_use(bed, example):
     )
     assert (current_class(), limits()) == ("gold", (20000, 0))
     example.kubectl("exec", "user", "--", "sh", "-ec", "echo kept >/data/file; sync /data/file")
+
+    curve_command(bed, "pool", "create", "attributes", "--copysets", "2")
+    bed.apply(attributes_class("elsewhere", pool="attributes"))
+    bed.apply(attributes_class("home", pool="default"))
+    for name, pool in (("elsewhere", "attributes"), ("home", "default")):
+        choose(name)
+        eventually_on_bed(lambda name=name: current_class() == name, "the move", seconds=600)
+        shown = curve_command(bed, "volume", "show", volume_of(example, "data"), "--json")
+        assert (json.loads(shown)["volume"]["pool"], limits()) == (pool, (20000, 0))
+        script = "grep -q kept /data/file; echo more >>/data/file; sync /data/file"
+        example.kubectl("exec", "user", "--", "sh", "-ec", script)
+    assert "is moving to pool 'attributes'" in events(example, "data")
+    eventually_on_bed(
+        lambda: curve_command(bed, "pool", "delete", "attributes"), "an empty pool", seconds=120
+    )

@@ -60,7 +60,7 @@ async def create_clone(
         source_id=source.id,
         name=name,
         size_bytes=size_bytes,
-        pool_name="" if pool == source.pool_name else pool,
+        pool_name=pool,  # also that of the source, which may be about to leave it
         labels=wanted.labels(),
         schedules=wanted.parameters.schedules.messages(),
     )

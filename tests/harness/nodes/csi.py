@@ -400,6 +400,26 @@ class CsiNode:
         for step in (self.unmount, self.unstage, self.unpublish):
             in_turn(step, volume_id)
 
+    def modify(self, volume_id: str, **attributes: str) -> None:
+        request = csi.ControllerModifyVolumeRequest(
+            volume_id=volume_id, mutable_parameters=attributes
+        )
+        self.call("ControllerModifyVolume", request)
+
+    def move(self, volume_id: str, **attributes: str) -> None:
+        """Repeats `modify` while the volume is moving, as the resizer does."""
+
+        def has_arrived() -> bool:
+            try:
+                self.modify(volume_id, **attributes)
+            except grpc.RpcError as error:
+                if "is moving to pool" not in error.details():
+                    raise
+                return False
+            return True
+
+        eventually(has_arrived, "the end of the move", seconds=2 * CALL_SECONDS)
+
     def delete(self, volume_id: str) -> None:
         self.call("DeleteVolume", csi.DeleteVolumeRequest(volume_id=volume_id))
 

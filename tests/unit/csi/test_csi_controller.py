@@ -308,16 +308,55 @@ async def test_classes_set_and_change_the_limits(controller: Controller, cluster
     assert await create(controller, "pvc", **classes) == volume
 
     directory = volume.volume_id.replace("curve-", "curve-share-") + "-1"
+    share = {"share": "s", "shareSize": "9Gi"}
     for call in (
         modify(volume.volume_id, iops="7", pool="other"),
         modify(volume.volume_id, iops="-1"),
         modify(volume.volume_id, bandwidth="100"),
+        modify(volume.volume_id, stripeCount="2"),
+        modify(volume.volume_id, pool=""),
         modify(directory, iops="7"),
-        create(controller, "other", parameters={"share": "s", "shareSize": "9Gi", "iops": "7"}),
+        modify(directory, pool="default"),
+        create(controller, "other", parameters=share, mutable_parameters={"pool": "default"}),
+        create(controller, "other", parameters={**share, "iops": "7"}),
     ):
         assert await refused(call) is grpc.StatusCode.INVALID_ARGUMENT
     assert await refused(modify("gone", iops="7")) is grpc.StatusCode.NOT_FOUND
     assert await limits() == (0, GIB, 5)
+
+
+async def test_a_claim_that_is_bound_to_zones_moves_only_to_a_pool_in_them(
+    cluster: Cluster, controller: Controller
+) -> None:
+    for number in range(4, 7):
+        cluster.stores.append(cluster.make_store(bytes([number]) * 16, CLUSTER))
+        cluster.start_chunkserver(cluster.stores[-1], zone="mars", disk_class="far")
+
+    async def are_up() -> bool:
+        answer = await cluster.call("ListChunkservers", pb.ListChunkserversRequest())
+        return sum(each.state == pb.CHUNKSERVER_STATE_UP for each in answer.chunkservers) == 6
+
+    async def move(volume: csi.Volume, pool: str) -> str:
+        change = {"volume_id": volume.volume_id, "mutable_parameters": {"pool": pool}}
+        with pytest.raises(CsiError) as error:
+            await controller.ControllerModifyVolume(
+                csi.ControllerModifyVolumeRequest(**change), None
+            )
+        assert error.value.status is grpc.StatusCode.FAILED_PRECONDITION
+        return error.value.message
+
+    await eventually_async(are_up)
+    for name in ("far", "beside"):
+        pool = pb.CreatePoolRequest(name=name, copyset_count=2, settings={"disk_class": "far"})
+        await cluster.call("CreatePool", pool)
+    near, far = {"accessibleFrom": "pool-zones"}, {"pool": "far"}
+    bound = await create(controller, "bound", parameters=near, mutable_parameters=far)
+    assert [dict(each.segments) for each in bound.accessible_topology] == [{KEY: "mars"}]
+    assert "is moving to pool 'beside'" in await move(bound, "beside")
+    assert "its Pods may run in default" in await move(
+        await create(controller, "local", parameters=near), "far"
+    )
+    assert "is moving to pool 'far'" in await move(await create(controller, "free"), "far")
 
 
 async def test_a_quota_bounds_claims_and_capacity(cluster: Cluster, controller: Controller) -> None:

@@ -1,18 +1,18 @@
-"""The I/O limits of a StorageClass or a VolumeAttributesClass (docs/guides/volumes.md).
+"""What a VolumeAttributesClass can change: the I/O limits and the pool (docs/guides/volumes.md).
 
-The volume's record holds the limits, so nodes learn them from the volume map and not from CSI.
-As the CSI specification requires, a modification leaves the limits that it does not name.
-Thread: the asyncio loop.
+The volume's record holds both, so nodes learn them from the volume map and not from CSI. As the CSI
+specification requires, a modification leaves what it does not name. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
+from csi_driver.controller.pool_moves import ensure_in_pool
 from csi_driver.controller.snapshots.records import find_volume
-from csi_driver.failures import invalid, not_found
+from csi_driver.failures import not_found
 from csi_driver.request.handle import parse_handle, parse_share_handle
-from csi_driver.request.parameters import NO_DIRECTORY_LIMITS, parse_mutable_parameters
+from csi_driver.request.parameters import Attributes, parse_mutable_parameters
 from curve_py.client.core.calls import run_async
 from curve_py.client.volumes.operations import set_volume_qos
 from curve_py.proto import meta_pb2 as pb
@@ -28,17 +28,21 @@ async def limit_new_volume(client: AsyncMetaClient, csi_id: str, limits: Mapping
 
 
 async def modify(client: AsyncMetaClient, csi_id: str, parameters: Mapping[str, str]) -> None:
-    """Raises CsiError and CurveError."""
-    volume = await _need_volume(client, csi_id)
-    await run_async(client, set_volume_qos("", volume.id, **checked_limits(csi_id, parameters)))
+    """The limits come last, so a class that is given up during its move leaves nothing behind.
+    Raises CsiError and CurveError.
+    """
+    volume, wanted = await _need_volume(client, csi_id), checked(csi_id, parameters)
+    if wanted.pool:
+        await ensure_in_pool(client, volume, wanted.pool)
+    await run_async(client, set_volume_qos("", volume.id, **wanted.limits))
 
 
-def checked_limits(csi_id: str, parameters: Mapping[str, str]) -> dict[str, int]:
+def checked(csi_id: str, parameters: Mapping[str, str]) -> Attributes:
     """Raises CsiError unless this volume can take these mutable parameters."""
-    limits, share = parse_mutable_parameters(parameters), parse_share_handle(csi_id)
-    if limits and share and share.directory_id:
-        raise invalid(NO_DIRECTORY_LIMITS)
-    return limits
+    wanted, share = parse_mutable_parameters(parameters), parse_share_handle(csi_id)
+    if share and share.directory_id:
+        wanted.check_suits_directory()
+    return wanted
 
 
 async def _need_volume(client: AsyncMetaClient, csi_id: str) -> pb.Volume:
