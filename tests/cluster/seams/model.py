@@ -39,6 +39,10 @@ class Volume:
         self.history.append((self.content, 1000 * time.time()))
         self.content = content
 
+    def move_to(self, pool):
+        """Its snapshots follow it. Its clones keep their pool, and the placement that they had."""
+        self.pool, self.origin = pool, None
+
     def assert_had(self, content, since_ms, name):
         """Checks a snapshot that the cluster began to take by itself at the given time."""
         if not any(old == content and end_ms >= since_ms for old, end_ms in self.history):

@@ -45,6 +45,7 @@ class World:
         create_key_file(self.key_file)
         self.resources = contextlib.ExitStack()  # the runner closes it
         self.reported = set()  # the commands that the present claim has run
+        self._focus = None
         self._parts = {}
         self._numbers = itertools.count(1)
 
@@ -79,12 +80,22 @@ class World:
     def some_size(self, at_least=0):
         return max(at_least, self.random.choice(SIZES))
 
+    @contextlib.contextmanager
+    def focused_on(self, volume):
+        """Makes the verbs choose this volume and its snapshots."""
+        self._focus = volume
+        try:
+            yield
+        finally:
+            self._focus = None
+
     def some_volume(self):
-        return self.pick(self.volumes) or self.create_volume()
+        return self._focus or self.pick(self.volumes) or self.create_volume()
 
     def some_snapshot(self, fits=lambda snapshot: True):
         """A new snapshot must fit."""
-        return self.pick([*filter(fits, self.snapshots)]) or self.snapshot(self.some_volume())
+        snapshots = (each for each in self.snapshots if self._focus in (None, each.volume))
+        return self.pick([*filter(fits, snapshots)]) or self.snapshot(self.some_volume())
 
     # --- Volumes and snapshots ------------------------------------------------------------------
 

@@ -5,6 +5,7 @@ from cluster.seams.claims.report import report
 from cluster.seams.content import Content
 from cluster.seams.model import Pool, Snapshot
 from cluster.seams.registry import claim
+from cluster.seams.verbs import moves
 from cluster.seams.verbs.pools import DAY, set_trash_time
 from harness.models.volume import KIB, MIB
 
@@ -66,6 +67,18 @@ def report_snapshots_and_clones(world):
     assert not world.client.volumes().get(clone.name).source
     assert report(world, "snapshot delete", snapshot.name)["deleted"] == [snapshot.name]
     world.snapshots.remove(snapshot)
+
+
+@claim("volume move")
+def report_a_move(world):
+    volume = world.create_volume()
+    pool = moves.another_pool(world, volume)
+    for is_changed, words in ((True, "has moved to"), (False, "already")):
+        said = report(world, "volume move", volume.name, "--pool", pool.name)
+        assert (said["changed"], said["volume"]["pool"]) == (is_changed, pool.name)
+        assert words in said.text
+    volume.move_to(pool)
+    moves.verify(world, volume)
 
 
 @claim("volume import")

@@ -2,6 +2,7 @@
 
 from cluster.seams.content import BLOCK
 from cluster.seams.registry import verb
+from cluster.seams.verbs import moves
 from cluster.seams.verbs.locality import move_beside
 from harness.clients import qemu_io
 
@@ -9,9 +10,9 @@ from curve_py.export_control.vhost_user_exports import VhostUserExports
 from curve_py.export_control.vhost_user_record import VhostUserRecord
 
 
-@verb("volume export", "volume unexport")
+@verb("volume export", "volume unexport", "volume move")
 def restart_an_export(world):
-    volume, byte = world.some_volume(), world.random.randrange(1, 256)
+    volume, byte = moves.movable_volume(world), world.random.randrange(1, 256)
     world.note(volume.name)
     world.heal()
     exports = VhostUserExports(world.servers.local.directory)
@@ -25,6 +26,10 @@ def restart_an_export(world):
     exports.start(wanted)
     continued = world.client.volumes().get(volume.name).attachments[-1]
     assert (continued.host, continued.zone) == ("host-1", "zone-1")
+    if world.chance(0.5):
+        pool, task_id = moves.begin(world, volume)
+        moves.await_end(world, task_id)
+        volume.move_to(pool)
     if qemu_io.IS_AVAILABLE:
         with qemu_io.connected(wanted.socket) as run:
             run(f"write -P {byte} 0 {BLOCK}")

@@ -1,11 +1,13 @@
 """Backups of the metadata, and the runbook for the loss of all metaservers."""
 
+import time
 from dataclasses import dataclass
 
 import pytest
 from cluster.seams import registry
 from cluster.seams.content import BLOCK
 from cluster.seams.registry import STEP_SECONDS_MAX, verb
+from cluster.seams.verbs import moves
 from cluster.seams.verbs.loads import import_image
 from cluster.seams.verbs.pools import DAY, set_trash_time
 from harness.wait import eventually
@@ -39,6 +41,15 @@ def back_up_metadata(world):
     note_saved(world, metadata.store(world.client.client, Repository(world.url), recipient).name)
 
 
+@verb("metadata backup", "volume move")
+def back_up_metadata_during_a_move(world):
+    volume = moves.movable_volume(world)
+    pool, task_id = moves.begin(world, volume)
+    time.sleep(world.random.random() / 2)
+    back_up_metadata(world)
+    moves.finish(world, volume, pool, task_id)
+
+
 @verb("metadata schedule", "metadata unschedule", "metadata list")
 def schedule_metadata(world):
     backups, repository = world.client.backups(), Repository(world.url)
@@ -52,9 +63,16 @@ def schedule_metadata(world):
 def lose_and_restore_metadata(world):
     saved = world.random.choice(world.part(SavedMetadata)[-2:])
     world.note(f"from backup {world.part(SavedMetadata).index(saved) + 1}, {saved.name}")
+    moving = moves.movable_volume(world)
+    moves.another_pool(world, moving)
     settle(world, saved)
+    target, _ = moves.begin(world, moving)
+    time.sleep(1.5 * world.random.random())
     import_image(world, world.web.url, BLOCK)  # too slow to finish
-    if doubts := restore(world, saved).get("placement_assumed"):
+    subjects = restore(world, saved)
+    if has_arrived(world, moving, target):
+        moving.move_to(target)
+    if doubts := subjects.get("placement_assumed"):
         restore(world, saved, *(f"--placement={i}={placement_of(world, int(i))}" for i in doubts))
     for volume in world.volumes:
         world.detach(volume, is_fenced=True)
@@ -87,6 +105,12 @@ def restore(world, saved, *options):
     world.note(str(subjects))
     world.heal()
     return subjects
+
+
+def has_arrived(world, volume, pool):
+    """The loss has interrupted its move, so either pool is right. A recovered pool is renamed."""
+    name = next(each.name for each in world.client.pools() if each.pool_id == pool.id)
+    return any((v.volume_id, v.pool) == (volume.id, name) for v in world.client.volumes().list())
 
 
 def placement_of(world, record_id):

@@ -18,8 +18,8 @@ def move_to_trash(world, seconds=DAY):
 
 
 @verb("trash restore", weight=2)
-def restore_from_trash(world):
-    volume = world.pick(world.trash) or move_to_trash(world)
+def restore_from_trash(world, volume=None):
+    volume = volume or world.pick(world.trash) or move_to_trash(world)
     is_taken = any(each.name == volume.name for each in world.volumes)
     name = world.free_name() if is_taken else volume.name
     world.note(f"id {volume.id} as {name}")
