@@ -30,6 +30,7 @@ class Volume:
     content: Content
     origin: Volume | None = None  # the start of its chain of clones, whose placement it has
     iops: int = 0
+    tier: str = ""  # the label by which the policy selects
     was_scheduled: bool = False  # the cluster may take a snapshot of it at any moment
     handle: client.Volume | None = None  # an attachment that lasts for several steps
     # Each earlier content, with a time in milliseconds by which it had been replaced.

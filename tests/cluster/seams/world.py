@@ -112,6 +112,9 @@ class World:
         self.note(
             f"{info.name} is id {volume.id} in {pool.name}: {size} B, {info.stripe_count} wide"
         )
+        if "tier" in info.labels:  # a restore brings the label that its backup has
+            volume.tier, volume.was_scheduled = info.labels["tier"], True
+            self.note(f"{info.name} is {volume.tier}")
         self.add(self.volumes, volume)
         return volume
 

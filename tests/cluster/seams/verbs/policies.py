@@ -1,6 +1,6 @@
 """A policy that backs up and verifies the volumes with a label, and the protection list."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from cluster.seams.registry import STEP_SECONDS_MAX, after_restore, check, clean_up, verb
 from cluster.seams.verbs.backups import restored_content
@@ -14,7 +14,6 @@ NAME = "seams"
 @dataclass
 class Policy:
     tier: str = ""  # that it selects; empty while it does not exist
-    tiers: dict = field(default_factory=dict)  # by volume
 
 
 def put(world, tier):
@@ -28,7 +27,7 @@ def put(world, tier):
 
 def label(world, volume, tier):
     world.note(f"{volume.name} is {tier}")
-    world.part(Policy).tiers[volume], volume.was_scheduled = tier, True
+    volume.tier, volume.was_scheduled = tier, True
     world.client.volumes().label(volume.name, {"tier": tier})
 
 
@@ -86,7 +85,7 @@ def remove_policy(world):
 
 def selected(world):
     model = world.part(Policy)
-    return sorted(each.name for each in world.volumes if model.tiers.get(each) == model.tier)
+    return sorted(each.name for each in world.volumes if "" != each.tier == model.tier)
 
 
 @check
@@ -104,8 +103,8 @@ def check_policy(world):
 @after_restore
 def repeat_policy(world):
     model = world.part(Policy)
-    for volume in (each for each in world.volumes if each in model.tiers):
-        label(world, volume, model.tiers[volume])
+    for volume in (each for each in world.volumes if each.tier):
+        label(world, volume, volume.tier)
     if model.tier:
         put(world, model.tier)
     else:
