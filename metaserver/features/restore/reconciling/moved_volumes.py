@@ -44,21 +44,26 @@ class MovedVolumes:
         for volume in state.volumes.values():
             if volume.data_id != sides.data_id(volume.volume_id):
                 families[(volume.snapshot or volume).volume_id].append(volume)
+        stored: dict[int, list[int]] = defaultdict(list)  # also snapshots that the backup lacks
+        for volume_id in sides.volume_ids() if families else ():
+            layer = next(sides.layers(volume_id), None)
+            stored[layer.owner_id if layer and layer.is_snapshot else volume_id].append(volume_id)
         for head_id, family in families.items():
-            yield from self._move(head_id, family)
+            yield from self._move(head_id, family, stored[head_id])
         yield from self._delete_other_sides()
         for transfer in list(state.transfers.moves.values()):
             self._end(transfer)
 
-    def _move(self, head_id: int, family: list[Volume]) -> Iterator[Difference]:
+    def _move(self, head_id: int, family: list[Volume], stored: list[int]) -> Iterator[Difference]:
+        """A record that was deleted since moves too, because newer snapshots take its layout."""
         state, sides = self._state, self._sides
-        ids = [each.volume_id for each in family if sides.traces(each.volume_id)]
+        ids = [*(each.volume_id for each in family if sides.traces(each.volume_id)), *stored]
         sides.pruned_ids.update({each.volume_id for each in family}.difference(ids))
         if not ids:
             return
         pool = state.pools[sides.pool_of(ids[0])]
         count = Footprint(sides, ids, possible_counts(pool, self._at_ms)).copyset_count
-        for volume in (each for each in family if each.volume_id in ids):
+        for volume in family:
             self.left.append(volume)
             place = replace(
                 volume,
@@ -68,7 +73,7 @@ class MovedVolumes:
                 moves=moves_in(sides.data_id(volume.volume_id)),
             )
             state.put_volume(volume.moved_to(place))
-            if volume.snapshot:
+            if volume.snapshot or sides.is_deleted(volume.volume_id):
                 continue
             text = f"Volume '{volume.name}' was moved to pool '{pool.name}'."
             is_read = self._unread.isdisjoint(c.copyset_id for c in reached_copysets(state, volume))
