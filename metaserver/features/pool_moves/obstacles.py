@@ -54,6 +54,15 @@ def _lasting(state: MetaState, volume: Volume, pool: Pool) -> Iterator[tuple[str
                 f"'{key.pool}'",
                 f"Give that client a key without a pool. Or: {freeing(volume, attachment)}.",
             )
+    for schedule in volume.schedules:
+        owner = schedule.backup.owner if schedule.backup and not schedule.policy else None
+        if owner and (key := state.keys.get(owner.key)) and key.pool not in ("", pool.name):
+            yield (
+                f"its schedule '{schedule.name}' sends backups for the key '{key.name}', which is "
+                f"limited to pool '{key.pool}'",
+                "Remove that schedule, and add it again with your own key: curve snapshot "
+                f"unschedule {volume.name} {schedule.name}",
+            )
     for policy in _lost_policies(state, volume, pool):
         yield (
             f"policy '{policy.name}' would no longer protect it there",

@@ -18,7 +18,7 @@ from metaserver.domain.fencing import without_attachments
 from metaserver.domain.labels import labels_of_copy
 from metaserver.domain.layer_ports import LayerItem
 from metaserver.domain.limits import check_labels, check_name
-from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_6, since
 from metaserver.domain.reach import reached_copysets, remove_volume
 from metaserver.domain.results import Done, PostponedError, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
@@ -61,7 +61,7 @@ class CloneVolume(Command[Volume]):
     labels: tuple[tuple[str, str], ...] = ()  # sorted
     schedules: tuple[Schedule, ...] = ()
     base_id: int = 0  # if the source is a volume: the hidden snapshot that was taken for this clone
-    pool_name: str = ""  # another pool than the source's
+    pool_name: str = ""  # empty: the source's
 
 
 def _cloned(state: MetaState, command: CloneVolume) -> Text:
@@ -92,11 +92,15 @@ def clone_volume(state: MetaState, command: CloneVolume) -> Volume:
                 f"{command.size_bytes}.",
                 "Leave the size out, or give a larger one.",
             )
+    pool = state.pools[source.pool_id]
+    if command.pool_name == pool.name and state.log_version >= LOG_0_6:
+        command = replace(command, pool_name="")
     if not command.pool_name:  # create_volume checks another pool
         size_bytes = command.size_bytes or source.size_bytes
-        quotas.check_fits(state, state.pools[source.pool_id], size_bytes)
+        quotas.check_fits(state, pool, size_bytes)
     snapshot = source if source.snapshot else _base_of(state, source, command.base_id)
-    if command.pool_name:
+    if command.pool_name or snapshot.pool_id != pool.pool_id:  # its volume may have moved since
+        command = replace(command, pool_name=command.pool_name or pool.name)
         return _copy_to_pool(state, command, source, snapshot)
     share = facts_of(snapshot).share
     port = free_port(state) if share else 0  # the last step that can refuse

@@ -157,6 +157,13 @@ def _joining(state: MetaState, command: CreateMirror) -> list[Volume]:
     named = (state.need_plain_volume(v.name, v.volume_id, "mirrored") for v in command.volumes)
     joining: dict[int, Volume] = {}
     for volume in named:
+        if move := state.transfers.moves.get(volume.volume_id):
+            number = move.transfer_id
+            raise RefusedError(
+                Reason.CONFLICT,
+                f"Volume '{volume.name}' is moving to {move.remote.url}, so it cannot be mirrored.",
+                f"Wait for that with `curve task wait {number}`, or cancel the task.",
+            )
         if volume.mirror is None:
             joining[volume.volume_id] = volume
         elif volume.mirror.name != command.name:

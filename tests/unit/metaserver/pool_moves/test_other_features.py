@@ -1,0 +1,86 @@
+"""The commands of other features, for a volume that moves to another pool (R27)."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from harness.commands.core import pool_command
+from harness.commands.snapshots import World
+
+from curve_py.access.key import Role
+from metaserver.domain.log_version import LOG_0_6
+from metaserver.domain.results import Refusal
+from metaserver.features.access.records import KeyRecord
+from metaserver.features.attachments.commands.attaching import ConfirmFenced
+from metaserver.features.mirrors.commands.roles import CreateMirror, NamedVolume
+from metaserver.features.pool_moves import commands as c
+from metaserver.features.snapshots.commands.snapshots import BeginSnapshots, NewSnapshot
+from metaserver.features.snapshots.records import Schedule
+from metaserver.features.transfers.commands import CancelTransfer
+from metaserver.features.transfers.records import Remote
+
+
+@pytest.fixture
+def world():
+    made = World()
+    made.state.raise_log_version(LOG_0_6)
+    made.run(replace(pool_command(made.request()), name="fast"))
+    made.create("db")
+    return made
+
+
+def move(world):
+    return world.run(c.MoveVolume(world.request(), 9, "db", 0, "fast"))
+
+
+def take_hidden(world):
+    world.attempt = int.from_bytes(world.request(), "big")
+    wanted = NewSnapshot("", world.get("db").volume_id, "")
+    world.run(BeginSnapshots(world.attempt, 9, (wanted,), hidden=True))
+    return world.finish().snapshot_ids[0]
+
+
+def switch(world):
+    task = world.state.transfers.moves[move(world).volume_id]
+    worker = world.attach(world.state.volumes[task.move.target_id].name).attachment
+    world.run(c.FreezeVolume(task.transfer_id, ()))
+    world.run(ConfirmFenced(task.volume_id, world.get("db").fence_seq))
+    world.run(c.ReportCopy(task.transfer_id, worker.attachment_id, take_hidden(world), 2**50, 1))
+    assert world.run(c.SwitchPool(task.transfer_id)).changed
+
+
+def test_a_mirror_takes_no_volume_that_is_moving(world):
+    def enable():
+        remote, volumes = Remote("file:///mirrors"), (NamedVolume("db", 0),)
+        return world.run(CreateMirror(world.request(), 9, "m", remote, "site", "", 0, volumes))
+
+    task_id = world.state.transfers.moves[move(world).volume_id].transfer_id
+    assert "'db' is moving to pool fast" in enable().message
+    assert not world.state.mirrors
+    world.run(CancelTransfer(world.request(), 9, task_id))
+    assert enable().changed
+
+
+@pytest.mark.parametrize(("key_pool", "is_refused"), [("default", True), ("", False)])
+def test_no_key_of_the_old_pool_gets_backups_from_the_new_one(world, key_pool, is_refused):
+    key = world.state.keys["tenant"] = KeyRecord("tenant", Role.ADMIN, (b"k",), 1, key_pool)
+    schedule = Schedule("daily", 86400, 1, backup=Remote("s3://tenant", owner=key.as_owner))
+    world.state.put_volume(replace(world.get("db"), schedules=(schedule,)))
+    result = move(world)
+    assert isinstance(result, Refusal) == is_refused
+    assert not is_refused or "curve snapshot unschedule db daily" in result.remedy
+
+
+@pytest.mark.parametrize("asked", ["", "default", "fast"])
+def test_a_clone_gets_the_right_pool_if_its_source_moves_during_the_call(world, asked):
+    base_id = take_hidden(world)
+    switch(world)
+    clone = world.clone("db", "copy", base_id=base_id, pool_name=asked)
+    assert world.state.pools[clone.pool_id].name == (asked or "fast")
+    assert world.state.load_of(clone.volume_id).snapshot_id == base_id
+
+
+def test_a_clone_that_names_the_pool_of_its_source_copies_nothing(world):
+    clone = world.clone("db", "copy", base_id=take_hidden(world), pool_name="default")
+    assert (clone.source_name, world.state.load_of(clone.volume_id)) == ("db", None)
