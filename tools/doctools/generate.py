@@ -81,6 +81,7 @@ def _blocks_and_limits() -> tuple[dict[str, str], dict[str, str]]:
         commands,
         csi,
         health,
+        inheritance,
         library,
         limits,
         metrics,
@@ -91,7 +92,7 @@ def _blocks_and_limits() -> tuple[dict[str, str], dict[str, str]]:
     )
 
     modules = [alerts, chart, commands, csi, health, library, limits, metrics, ports, records]
-    modules += [rest, settings]
+    modules += [inheritance, rest, settings]
     blocks = {name: text for module in modules for name, text in module.blocks().items()}
     return blocks, limit_values.values()
 

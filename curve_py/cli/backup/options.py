@@ -79,7 +79,8 @@ def repository_url(given: str, directory: Path | None) -> str:
     with contextlib.suppress(CurveError):
         check_running(ClusterDirectory(directory))
         with Cluster.connect(directory) as cluster:
-            urls = sorted({each.url for each in cluster.tasks().transfers if each.kind != "load"})
+            tasks = cluster.tasks().transfers
+            urls = sorted({each.url for each in tasks if each.kind not in ("load", "move")})
             urls = urls or [each.name for each in cluster.repositories().list()]
     if len(urls) != 1:
         raise InvalidError(

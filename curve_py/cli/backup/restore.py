@@ -30,6 +30,7 @@ from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
 from curve_py.jobs.allocator import keep_buffers
 from curve_py.local.running import check_running
+from curve_py.rules import inheritance
 
 _DAMAGED = 3
 
@@ -90,7 +91,8 @@ def run(
             volume = cluster.backups().restore(
                 backup, name, url, key_file=key_file, size=size, pool=pool, rate=rate
             )
-            report_load(cluster, volume, output, _labels_line(volume), wait=wait)
+            remarks = inheritance.sentence("restore"), _labels_line(volume)
+            report_load(cluster, volume, output, *remarks, wait=wait)
         return
     from curve_py.backup.catalog import BackupCatalog  # the import would delay a volume
 
