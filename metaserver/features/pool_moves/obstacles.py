@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from curve_py.access.key import Role
 from curve_py.types import POLICY_MARK
 from metaserver.domain import policies, quotas, repositories
 from metaserver.domain.pool_moves import move_of, snapshots_of
@@ -54,6 +55,11 @@ def _lasting(state: MetaState, volume: Volume, pool: Pool) -> Iterator[tuple[str
                 f"'{key.pool}'",
                 f"Give that client a key without a pool. Or: {freeing(volume, attachment)}.",
             )
+    for node_id in _barred_nodes(state, volume, pool):
+        yield (
+            f"it is published to node {node_id}, which has no valid key for that pool",
+            "Give that node a key without a pool, or stop what uses the volume there.",
+        )
     for schedule in volume.schedules:
         owner = schedule.backup.owner if schedule.backup and not schedule.policy else None
         if owner and (key := state.keys.get(owner.key)) and key.pool not in ("", pool.name):
@@ -69,6 +75,16 @@ def _lasting(state: MetaState, volume: Volume, pool: Pool) -> Iterator[tuple[str
             f"Change that policy, or create one for pool '{pool.name}'. See: curve policy show "
             f"{policy.name}",
         )
+
+
+def _barred_nodes(state: MetaState, volume: Volume, pool: Pool) -> list[str]:
+    """A node uses NFS and NVMe without an attachment of its own, so it would keep its access."""
+    share = state.shares.get(volume.volume_id)
+    node_ids = {each.node_id for each in volume.publications}
+    node_ids.update(each.node_id for each in (share.clients if share else ()))
+    keys = [key for key in state.keys.values() if key.role is Role.NODE and key.subject in node_ids]
+    admitted = {key.subject for key in keys if key.public_keys and key.pool in ("", pool.name)}
+    return sorted({key.subject for key in keys} - admitted)
 
 
 def _lost_policies(state: MetaState, volume: Volume, pool: Pool) -> list[Policy]:

@@ -13,6 +13,7 @@ from metaserver.domain.log_version import LOG_0_6
 from metaserver.domain.results import Refusal
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.attachments.commands.attaching import ConfirmFenced
+from metaserver.features.attachments.records import AttachMode, Publication
 from metaserver.features.mirrors.commands.roles import CreateMirror, NamedVolume
 from metaserver.features.pool_moves import commands as c
 from metaserver.features.snapshots.commands.snapshots import BeginSnapshots, NewSnapshot
@@ -70,6 +71,20 @@ def test_no_key_of_the_old_pool_gets_backups_from_the_new_one(world, key_pool, i
     result = move(world)
     assert isinstance(result, Refusal) == is_refused
     assert not is_refused or "curve snapshot unschedule db daily" in result.remedy
+
+
+@pytest.mark.parametrize(
+    ("key_pools", "is_refused"),
+    [(["default"], True), (["default", "fast"], False), ([""], False), ([], False)],
+)
+def test_no_node_of_the_old_pool_stays_published_in_the_new_one(world, key_pools, is_refused):
+    for pool in key_pools:
+        world.state.keys[f"k{pool}"] = KeyRecord(f"k{pool}", Role.NODE, (b"k",), 1, pool, "n1")
+    published = Publication("n1", AttachMode.EXCLUSIVE, False, 9)
+    world.state.put_volume(replace(world.get("db"), publications=(published,)))
+    result = move(world)
+    assert isinstance(result, Refusal) == is_refused
+    assert not is_refused or "published to node n1" in result.message
 
 
 @pytest.mark.parametrize("asked", ["", "default", "fast"])
