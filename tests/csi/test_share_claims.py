@@ -207,6 +207,7 @@ def test_shares_move_while_they_are_served(shares, driver):
     assert driver.call("GetCapacity", csi.GetCapacityRequest(parameters=near)).available_capacity
     for volume_id in (first, second):
         driver.delete(volume_id)
+    shares.delete(shares.call("GetShare", name="moved-homes"))
 
 
 def test_a_share_is_restored_from_its_backup(shares, driver, tmp_path):
