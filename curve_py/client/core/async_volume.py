@@ -147,6 +147,7 @@ class AsyncVolume(VolumeBase):
 
     def _take_map(self, encoded_map: bytes) -> None:
         if not self._closed:
+            self._names = None  # it may be in another pool now
             self._node.update_map(self._handle, encoded_map)
             self._on_change()
 

@@ -144,8 +144,9 @@ class Volume(VolumeBase):
     def _pool_full_error(self) -> NoSpaceError:
         if self._client is None:
             return pool_full_error(full_pool.pool_number(self.attachment), self.name)
-        self._names = self._names or run(self._client, full_pool.names(self.attachment, self.name))
-        return pool_full_error(*self._names)
+        names = self._names or run(self._client, full_pool.names(self.attachment, self.name))
+        self._names = names
+        return pool_full_error(*names)
 
     def _enter(self) -> None:
         check_not_forked(self._pid)
@@ -211,6 +212,7 @@ class Volume(VolumeBase):
             if self._closed:
                 return
             self._count_in()
+        self._names = None  # it may be in another pool now
         try:
             self._node.update_map(self._handle, encoded_map)
         finally:
