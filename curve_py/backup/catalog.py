@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Protocol
 from curve_py.backup.keys import read_key
 from curve_py.backup.layout import COMPLETE, Backup
 from curve_py.backup.named import bind
+from curve_py.backup.newest import to_restore
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.patience import Patience
@@ -106,6 +107,10 @@ class BackupCatalog:
         """Returns the backup "VOLUME@SNAPSHOT"."""
         return self._info(self._repository.find(name))
 
+    def newest(self, volume: str) -> BackupInfo:
+        """Returns the backup that a restore of "VOLUME" takes: its newest complete one."""
+        return self._info(to_restore(self._repository, volume))
+
     def delete(self, name: str, *, force: bool = False) -> int:
         """Deletes the backup and what no other backup uses, and returns the bytes of that. A backup
         from which a volume is being loaded is deleted only with `force`.
@@ -156,7 +161,7 @@ class BackupCatalog:
         if not path.parent.is_dir():
             raise NotFoundError(f"There is no directory {path.parent}.", "Create it first.")
         repository = self._patient(throttle)
-        backup = repository.find(name)
+        backup = to_restore(repository, name)
         if not (skip_damaged and COMPLETE in backup.files):
             check_complete(backup)
         manifest = repository.manifest(backup)

@@ -10,6 +10,7 @@ from __future__ import annotations
 from curve_py.backup.encryption import admit
 from curve_py.backup.keys import Key
 from curve_py.backup.named import BoundName, Call, stored_key
+from curve_py.backup.newest import to_restore
 from curve_py.backup.objects import check_abilities
 from curve_py.backup.reader import data_key_of
 from curve_py.backup.repository import Repository, check_complete
@@ -61,9 +62,9 @@ def backup_target(
 def restore_request(
     url: str, name: str, secrets: pb.TransferSecrets | None = None, key: Key | None = None
 ) -> meta_pb2.LoadVolumeRequest:
-    """For the backup `name`. The caller adds the new volume's name."""
+    """For the backup `name`, or that volume's newest. The caller adds the new volume's name."""
     repository = Repository(url, secrets)
-    backup = repository.find(name)
+    backup = to_restore(repository, name)
     check_complete(backup)
     manifest = repository.manifest(backup)
     described = manifest.snapshot

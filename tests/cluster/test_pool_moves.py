@@ -107,7 +107,7 @@ def test_a_volume_keeps_its_snapshots_and_its_clones_stay_behind(site, client):
     model.verify()
 
 
-def test_the_next_backup_is_incremental_and_has_the_discards(client, tmp_path):
+def test_the_next_backup_is_incremental_and_has_the_discards(site, client, tmp_path):
     model, url = Model(client), f"file://{tmp_path}"
     model.create("db")
     model.write("db", 0, 4 * MIB)
@@ -130,8 +130,8 @@ def test_the_next_backup_is_incremental_and_has_the_discards(client, tmp_path):
     ]
     task = client.transfers().wait(client.backups().create("db@next", url).task_id)
     assert task.base
-    restored = client.backups().restore("db@next", "restored", url)
-    client.transfers().wait(restored.load_id)
+    done = site.run("backup", "restore", "db", "restored", "--wait", "--from", url, json=False)
+    assert "The newest complete backup is 'db@next'" in done.stderr
     model.copy("db@next", "restored")
     model.verify()
 

@@ -1,4 +1,4 @@
-"""curve backup restore VOLUME@SNAPSHOT (NEW | --output FILE) --from URL."""
+"""curve backup restore VOLUME[@SNAPSHOT] (NEW | --output FILE) --from URL."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.backup.options import (
-    BackupArgument,
     FromOption,
     KeyOption,
     LargerSizeOption,
@@ -24,6 +23,7 @@ from curve_py.cli.backup.options import (
 from curve_py.cli.options import AnyDirOption, JsonOption, PoolOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import labels_text
+from curve_py.cli.snapshot.fields import time_text
 from curve_py.cli.task.transfers import report_load
 from curve_py.client import Cluster, VolumeInfo
 from curve_py.discovery.directory import ClusterDirectory
@@ -36,7 +36,12 @@ _DAMAGED = 3
 
 
 def run(
-    backup: BackupArgument,
+    backup: Annotated[
+        str,
+        typer.Argument(
+            metavar="VOLUME[@SNAPSHOT]", help="A volume alone means its newest complete backup."
+        ),
+    ],
     name: Annotated[str, typer.Argument(metavar="[NEW]", help="Name of the new volume.")] = "",
     url: FromOption = "",
     file: Annotated[
@@ -83,6 +88,8 @@ def run(
         )
     keep_buffers()
     output, url = Output(json), repository_url(url, dir)
+    if backup and "@" not in backup:
+        backup = _newest(output, backup, url, dir)
     if key_file:
         _warn_if_plain(output, backup, url, dir)
     if file is None:
@@ -118,6 +125,15 @@ def run(
     )
     if skipped:
         raise typer.Exit(_DAMAGED)
+
+
+def _newest(output: Output, volume: str, url: str, directory: Path | None) -> str:
+    from curve_py.backup.catalog import BackupCatalog
+
+    with located(url, directory) as where:
+        found = BackupCatalog(where).newest(volume)
+    output.note(f"The newest complete backup is '{found.name}', of {time_text(found.taken_at_ms)}.")
+    return f"{volume}@{found.backup_id}"
 
 
 def _warn_if_plain(output: Output, backup: str, url: str, directory: Path | None) -> None:

@@ -46,8 +46,8 @@ class Backups:
         pool: str = "",
         rate: int | str = 0,
     ) -> VolumeInfo:
-        """Creates the volume `name` from a backup. It can be used at once, while the task `load_id`
-        loads it. `rate` limits only the background load.
+        """Creates the volume `name` from a backup, or from the newest one of a volume. It can be
+        used at once, while the task `load_id` loads it. `rate` limits only the background load.
         """
         options = transfer_operations.load_options(name, size, pool, rate)
         return run(self._client, backup_operations.restore(backup, url, key_file, options))

@@ -47,8 +47,8 @@ class AsyncBackups:
         pool: str = "",
         rate: int | str = 0,
     ) -> VolumeInfo:
-        """Creates the volume `name` from a backup. It can be used at once, while the task `load_id`
-        loads it. `rate` limits only the background load.
+        """Creates the volume `name` from a backup, or from the newest one of a volume. It can be
+        used at once, while the task `load_id` loads it. `rate` limits only the background load.
         """
         options = transfer_operations.load_options(name, size, pool, rate)
         return await run_async(

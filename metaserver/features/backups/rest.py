@@ -326,7 +326,9 @@ async def create_backup(
 @router.post("/backups/restore", status_code=201)
 @needs("LoadVolume")
 async def restore_backup(cluster: Cluster, credentials: Credentials, body: Restore) -> Volume:
-    """Creates a volume from a backup. It can be used at once, while the task `load_id` loads it."""
+    """Creates a volume from a backup, or from the newest complete one of a volume. It can be used
+    at once, while the task `load_id` loads it.
+    """
     request = transfer_operations.load_options(body.name, body.size, body.pool, body.rate)
     access = await access_to(cluster, await cluster.current_state(), body.url, credentials)
     request.MergeFrom(await off_loop(lambda: _look_up(access, body.backup)))
@@ -432,7 +434,7 @@ async def retry_task(cluster: Cluster, credentials: Credentials, task_id: TaskId
 
 
 def _look_up(access: Access, backup: str) -> LoadVolumeRequest:
-    if not is_name(access.url) and _Catalog(access).get(backup).encrypted:
+    if not is_name(access.url) and _Catalog(access).newest(backup).encrypted:
         raise InvalidError(
             f"Backup '{backup}' is encrypted, and its private key must not reach the cluster.",
             "Restore it with `curve backup restore --key-file FILE`.",

@@ -377,6 +377,36 @@ def test_another_volume_takes_the_former_name_of_a_renamed_one(history):
     history.check(kept)
 
 
+def test_a_volume_stands_for_its_newest_complete_backup(history, tmp_path):
+    with pytest.raises(NotFoundError, match="no complete and intact backup of volume 'disk'"):
+        history.catalog.newest("disk")
+    first, second, third, fourth = (history.snapshot([number]) for number in range(4))
+    for snapshot in (second, third, fourth, first):  # the last one that is written is the oldest
+        history.back_up(snapshot)
+    assert history.catalog.newest("disk").name == fourth.name
+    repository = history.repository
+    (history.path / repository.find(fourth.name).key(COMPLETE)).unlink()
+    (history.path / repository.find(third.name).key("damaged")).touch()
+    assert history.catalog.newest("disk").name == second.name
+    history.catalog.restore_to_file("disk", tmp_path / "raw")
+    with (tmp_path / "raw").open("rb") as raw:
+        assert raw.read(3 * BLOCK) == second.blocks[0] + second.blocks[1] + bytes(BLOCK)
+
+
+def test_only_volumes_that_had_one_name_at_the_same_time_have_no_newest_backup(history):
+    history.back_up(history.snapshot([0]))
+    successor = History(history.path, born=2000)
+    successor.snapshot()
+    successor.back_up(later := successor.snapshot([1]))
+    assert history.catalog.newest("disk").name == later.name
+    twin = history.snapshot([2])
+    twin.name = twin.description.name = "disk@twin"
+    twin.description.taken_at_ms = 3000
+    history.back_up(twin)
+    with pytest.raises(ConflictError, match="Several volumes"):
+        history.catalog.newest("disk")
+
+
 def test_an_interrupted_restore_into_a_file_resumes(history, tmp_path):
     history.back_up(snapshot := history.snapshot([0, 40, FAR + 1]))
     history.back_up(other := history.snapshot([0, 41]))
