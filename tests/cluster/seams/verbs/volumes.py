@@ -82,7 +82,7 @@ def delete_volumes(world):
 def attach(world):
     volume = world.some_volume()
     world.note(volume.name)
-    handle = world.client.volumes().open(volume.name)
+    handle = world.client.volumes().open(volume.name, steal=volume.handle is not None)
     world.detach(volume, is_fenced=True)
     volume.handle = handle
     return volume
