@@ -82,7 +82,7 @@ ROUTES = {
         list_repositories get_repository list_policies get_policy list_protection
         get_family get_volume get_volume_usage list_snapshots get_snapshot list_backups get_task
         list_tasks list_shares get_share list_trash list_mirrors get_mirror get_session end_session
-        get_conditions list_metaservers""",
+        get_conditions list_metaservers get_pool list_hosts get_host""",
     "APV": "list_events",
     "AaPp": """create_volume delete_volume rename_volume resize_volume set_volume_qos clone_volume
         create_policy update_policy run_policy delete_policy pause_policy resume_policy
@@ -90,7 +90,8 @@ ROUTES = {
         create_snapshot delete_snapshot clone_snapshot roll_back create_backup restore_backup
         cancel_task create_share update_share resize_share delete_share restore_volume
         purge_volume set_sector_size demote_mirror promote_mirror resync_mirror drill_mirror
-        set_schedule remove_schedule retry_task""",
+        set_schedule remove_schedule retry_task publish_volume unpublish_volume unpublish_share
+        create_snapshot_group""",
     "A": """create_pool update_pool delete_pool drain_chunkserver undrain_chunkserver
         create_repository update_repository delete_repository
         begin_maintenance end_maintenance adopt_backups delete_backup import_volume""",
@@ -296,6 +297,20 @@ def test_a_pool_limits_what_a_key_changes_and_sees(cluster, clients, tmp_path):
     assert not call(tenant, "ListNames", kind="snapshot", prefix="out@").names
     for noun, name in (("volumes", "in"), ("snapshots", "in@s"), ("pools", "own")):
         assert [each["name"] for each in api(f"GET /{noun}?limit=1").json()[noun]] == [name]
+    for noun, name in (("volumes", "in"), ("snapshots", "in@s")):
+        for query in ("pool=own", "label=a!=b"):
+            assert [each["name"] for each in api(f"GET /{noun}?{query}").json()[noun]] == [name]
+    for noun in ("volumes", "snapshots", "shares", "mirrors", "chunkservers"):
+        assert api(f"GET /{noun}?pool=default").status_code == 404
+    assert api("GET /pools/default").status_code == 404
+    for route, body in (
+        ("GET /snapshots?volume=out&label=a", None),
+        ("GET /trash?pool=default", None),
+        ("POST /snapshots/groups", {"snapshots": ["in@g", "out@h"]}),
+        ("POST /volumes/out/publish", {"node": "N"}),
+        ("POST /volumes/out/unpublish", None),
+    ):
+        assert api(route, body).status_code == 403, route
     listing = f"GET /backups?url={directory['url']}"
     for route in ("DELETE /volumes/out", "GET /volumes/out/family", listing):
         assert api(route).status_code == 403

@@ -19,6 +19,7 @@ from harness.cluster import RunningCluster
 
 from curve_py.backup.keys import create_key_file
 from curve_py.cli.cluster.dashboard import _reachable
+from curve_py.client.core import attachment
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.discovery.resolve import resolve
 from curve_py.proto import meta_pb2 as pb
@@ -235,6 +236,106 @@ def test_shares_pools_and_chunkservers(api):
     store_id = api("GET /chunkservers")["chunkservers"][0]["store_id"]
     assert "only 2 are in service" in api.refusal(f"POST /chunkservers/{store_id}/drain")
     assert api(f"POST /chunkservers/{store_id}/undrain")["life"] == "in_service"
+
+
+def test_lists_are_narrowed_as_by_the_commands(cluster, api):
+    def names(path, **params):
+        pages = api.pages(f"/{path}", "volumes" if path == "trash" else path, limit=1, **params)
+        return [name for page in pages for name in page]
+
+    lone = {"replica_count": 1, "copyset_count": 1, "accept_risk": True, "trash_time": "1d"}
+    (store_id,) = api("POST /pools", {"name": "narrow", **lone})["store_ids"]
+    for name, pool, tier in (
+        ("n0", "narrow", "gold"),
+        ("n1", "default", "gold"),
+        ("n2", "narrow", "tin"),
+        ("n3", "narrow", "gold"),
+    ):
+        api("POST /volumes", {"name": name, "size": MIB, "pool": pool})
+        api(f"PATCH /volumes/{name}/labels", {"labels": {"tier": tier}})
+        api("POST /snapshots", {"name": f"{name}@n", "labels": {"tier": tier}})
+    gold = {"pool": "narrow", "label": "tier=gold"}
+    printed = cluster.curve("volume", "list", "--pool", "narrow", "--label", "tier=gold")["volumes"]
+    assert names("volumes", **gold) == [each["name"] for each in printed] == ["n0", "n3"]
+    assert names("volumes", label=["tier", "tier!=gold"]) == ["n2"]
+    assert names("volumes", label="tier,tier!=tin", sort="name", descending=True)[0] == "n3"
+    assert api("GET /volumes?pool=narrow&limit=1")["total"] == 3
+    assert names("snapshots", **gold) == ["n0@n", "n3@n"]
+    assert names("snapshots", volume="@n", pool="default") == ["n1@n"]
+    for name in ("n0", "n1", "n2", "n3"):
+        api(f"DELETE /volumes/{name}")
+    assert names("trash", **gold) == ["n0", "n3"]
+    assert names("trash", pool="narrow") == ["n0", "n2", "n3"]
+    assert names("snapshots", volume_deleted=True, label="tier=tin") == ["n2@n"]
+    api("POST /shares", {"name": "n4", "size": "1GiB"})
+    assert names("shares", pool="default", label="tier!=tin") == ["n4"]
+    assert names("shares", pool="narrow") == names("shares", label="tier") == []
+    api("DELETE /shares/n4")
+    (server,) = api("GET /chunkservers?pool=narrow")["chunkservers"]
+    assert server["store_id"] == store_id
+    for path in ("volumes", "snapshots", "shares", "trash", "mirrors", "chunkservers"):
+        assert api.refusal(f"GET /{path}?pool=wide") == "404 not_found: There is no pool 'wide'."
+    for path in ("volumes", "snapshots", "shares", "trash"):
+        for label, cause in (("", "no key"), ("a=*", "pattern"), ("a," * 64 + "a", "at most 64")):
+            assert re.match(f"400 .*{cause}", api.refusal(f"GET /{path}?label={label}"))
+
+
+def test_one_pool_and_the_hosts(cluster, api):
+    pool = api("GET /pools/default")
+    assert pool.keys() == cluster.curve("pool", "show")["pool"].keys()
+    assert pool["name"] == "default"
+    assert pool["used_bytes"] >= 0
+    assert pool["free_bytes"] > 0
+    assert api.refusal("GET /pools/none") == "404 not_found: There is no pool 'none'."
+    printed = cluster.curve("host", "list")["hosts"]
+    assert list(api.pages("/hosts", "hosts", limit=1)) == [[each["name"]] for each in printed]
+    unused = {"used_bytes": 0, "capacity_bytes": 0}  # they change meanwhile
+    assert api(f"GET /hosts/{printed[0]['name']}") | unused == printed[0] | unused
+    assert api.refusal("GET /hosts/none") == "404 not_found: There is no host 'none'."
+
+
+def test_publishing(cluster, api, monkeypatch):
+    def published(node, **more):
+        volume = api("POST /volumes/given/publish", {"node": node, **more})
+        return {each["node_id"]: each["mode"] for each in volume["publications"]}
+
+    volume_id = api("POST /volumes", {"name": "given", "size": MIB})["volume_id"]
+    assert "no node 'a'" in api.refusal("POST /volumes/given/publish", {"node": "a"})
+    with MetaClient(cluster.metaservers, cluster.secret) as client:
+        for node in "ab":
+            client.call("RegisterNode", pb.RegisterNodeRequest(node_id=node, zone="default"))
+        assert published("a") == published("a") == {"a": "exclusive"}
+        assert api.refusal("POST /volumes/given/publish", {"node": "b"}).startswith("409 conflict")
+    on_node = {"node_id": "a", "mode": pb.ATTACH_MODE_EXCLUSIVE, "published": True}
+    as_agent = pb.AttachVolumeRequest(name="given", holder="agent", steal=False, **on_node)
+    monkeypatch.setattr(attachment, "attach_request", lambda *_, **__: as_agent)
+    unpublish, forced = "POST /volumes/given/unpublish", {"force": True}
+    with cluster.connect() as client, client.volumes().open("given"):
+        assert api.refusal(unpublish).startswith("409 conflict: Volume 'given' is in use by agent")
+        assert api.refusal(unpublish, {"node": "", **forced}).startswith("400")
+        assert "Another volume" in api.refusal(unpublish, forced, params={"id": volume_id + 1})
+        assert api(unpublish, forced, params={"id": volume_id}) == {"nodes": ["a"]}
+    assert api.refusal(unpublish) == "404 not_found: Volume 'given' is not published."
+    published("a", mode="read_only")
+    assert published("b", mode="read_only") == {"a": "read_only", "b": "read_only"}
+    assert api(unpublish, {"node": "b"}) == {"nodes": ["b"]}
+    assert api("GET /volumes/given")["nodes"] == ["a"]
+    api("DELETE /volumes/given?force=true")
+
+
+def test_a_group_of_snapshots(api):
+    def members(group):
+        return next(api.pages("/snapshots", "snapshots", group=group))
+
+    for name in ("table", "log"):
+        api("POST /volumes", {"name": name, "size": MIB})
+    both = ["table@g", "log@g"]
+    assert api.refusal("POST /snapshots/groups", {"snapshots": [*both, "no@g"]}).startswith("404")
+    assert api.refusal("POST /snapshots/groups", {"snapshots": ["table"]}).startswith("400")
+    assert api("POST /snapshots/groups", {"snapshots": both, "name": "night"})["name"] == "night"
+    later = api("POST /snapshots/groups", {"snapshots": ["table@h", "log@h"]})
+    assert members("night") == both
+    assert members(later["name"]) == [each["name"] for each in later["snapshots"]] != []
 
 
 def test_bad_requests_are_told_their_mistake(api):

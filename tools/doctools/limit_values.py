@@ -29,6 +29,7 @@ from curve_py.linux import kernel_ublk
 from curve_py.luks import header, passphrase
 from curve_py.rules import memory_budget, store_memory
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
+from curve_py.rules.selection import CONDITIONS_MAX
 from curve_py.service.auth import WINDOW_MS
 from curve_py.sizes import format_size
 from curve_py.sources.archives import MEMBERS_MAX as ARCHIVE_MEMBERS_MAX
@@ -129,6 +130,7 @@ def _metaservers() -> dict[str, str]:
         "headroom_time": duration(types.HEADROOM_SECONDS_MAX),
         "publications": count(PUBLICATIONS_MAX),
         "refusals_per_minute": count(SORTS_MAX),
+        "label_conditions": count(CONDITIONS_MAX),
         "rest_body": format_size(BODY_BYTES_MAX),
         "rest_page_default": count(PAGE_DEFAULT),
         "rest_page_max": count(PAGE_MAX),

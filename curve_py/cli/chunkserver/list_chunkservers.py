@@ -5,7 +5,7 @@ from __future__ import annotations
 from curve_py.cli.chunkserver.names import Names
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
-from curve_py.cli.selection import PoolFilter, find_pool
+from curve_py.cli.selection import PoolFilter, selection
 from curve_py.client import Cluster
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.sizes import format_size
@@ -19,10 +19,7 @@ def run(
 ) -> None:
     """List chunkservers with their state, space and processes."""
     with Cluster.connect(dir) as cluster:
-        chunkservers = cluster.chunkservers()
-        if pool:
-            store_ids = find_pool(cluster, pool).store_ids
-            chunkservers = [each for each in chunkservers if each.store_id in store_ids]
+        chunkservers = selection(cluster, pool).of_chunkservers(cluster.chunkservers())
     names = Names(ClusterDirectory(dir))
     Output(json, wide).table(
         {"chunkservers": [names.fields(chunkserver) for chunkserver in chunkservers]},

@@ -1,10 +1,13 @@
 """curve host show NAME."""
 
-from curve_py.cli.host.fields import host_fields
+from dataclasses import asdict
+
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.cli.showing import named, show_record
+from curve_py.cli.showing import show_record
 from curve_py.client import Cluster
+from curve_py.client.chunkservers import operations
+from curve_py.client.core import calls
 
 
 def run(
@@ -14,5 +17,5 @@ def run(
 ) -> None:
     """Show one host, with its stores."""
     with Cluster.connect(dir) as cluster:
-        hosts = host_fields(cluster.chunkservers())
-    show_record(Output(json), "host", named("host", name, hosts))
+        host = calls.run(cluster.client, operations.get_host(name))
+    show_record(Output(json), "host", asdict(host))

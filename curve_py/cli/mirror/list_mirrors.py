@@ -9,7 +9,7 @@ from curve_py.cli.mirror.fields import (
 )
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
-from curve_py.cli.selection import PoolFilter, find_pool
+from curve_py.cli.selection import PoolFilter, selection
 from curve_py.client import Cluster
 from curve_py.durations import format_duration
 
@@ -22,10 +22,7 @@ def run(
 ) -> None:
     """List the mirrors, with the age of their standbys' data."""
     with Cluster.connect(dir) as cluster:
-        mirrors = cluster.mirrors().list()
-        if pool:
-            mirrors = [each for each in mirrors if each.pool == pool]
-            find_pool(cluster, pool)
+        mirrors = selection(cluster, pool).of_mirrors(cluster.mirrors().list())
     Output(json, wide).table(
         {"mirrors": [asdict(each) for each in mirrors]},
         ("name", "role", "state", "#volumes", "#every", "#lag"),

@@ -6,7 +6,7 @@ from dataclasses import asdict
 
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
-from curve_py.cli.selection import LabelFilter, PoolFilter, selected
+from curve_py.cli.selection import LabelFilter, PoolFilter, selection
 from curve_py.cli.share.fields import share_fields, state_text, used_text
 from curve_py.client import Cluster
 from curve_py.sizes import format_size
@@ -23,7 +23,7 @@ def run(
     output = Output(json, wide)
     with Cluster.connect(dir) as cluster:
         listed = cluster.shares().list()
-        shares = selected(cluster, listed.shares, pool, label)
+        shares = selection(cluster, pool, label).of(listed.shares)
     output.table(
         {
             "shares": [share_fields(share) for share in shares],

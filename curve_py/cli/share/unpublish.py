@@ -9,7 +9,7 @@ import typer
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.errors import NotFoundError
+from curve_py.client.core.requests import not_published
 
 
 def run(
@@ -30,10 +30,7 @@ def run(
     with Cluster.connect(dir) as cluster:
         nodes = cluster.shares().unpublish(name, node, force=force)
     if not nodes:
-        raise NotFoundError(
-            f"Share '{name}' is not published" + (f" to node '{node}'." if node else "."),
-            f"See: curve share show {name}",
-        )
+        raise not_published("share", name, node)
     Output(json).result(
         {"unpublished": name, "nodes": nodes},
         f"Share '{name}' is not published to {', '.join(nodes)} any more.",

@@ -8,7 +8,7 @@ import typer
 
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
-from curve_py.cli.selection import LabelFilter, PoolFilter, selected
+from curve_py.cli.selection import LabelFilter, PoolFilter, selection
 from curve_py.cli.snapshot.fields import freed_text, snapshot_fields, time_text
 from curve_py.client import Cluster, SnapshotInfo
 from curve_py.sizes import format_size
@@ -25,9 +25,8 @@ def run(
 ) -> None:
     """List snapshots, oldest first, with the space that deleting each would free on one replica."""
     with Cluster.connect(dir) as cluster:
-        found = selected(
-            cluster, cluster.snapshots().list(volume, group=group, with_space=True), pool, label
-        )
+        wanted = selection(cluster, pool, label)
+        found = wanted.of(cluster.snapshots().list(volume, group=group, with_space=True))
         if volume and not found and "@" not in volume:
             cluster.volumes().get(volume)  # a mistyped name is an error, not an empty list
     Output(json, wide).table(

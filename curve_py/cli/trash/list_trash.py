@@ -6,7 +6,7 @@ from dataclasses import asdict
 
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
-from curve_py.cli.selection import LabelFilter, PoolFilter, selected
+from curve_py.cli.selection import LabelFilter, PoolFilter, selection
 from curve_py.cli.snapshot.fields import time_text
 from curve_py.client import Cluster
 from curve_py.sizes import format_size
@@ -22,7 +22,7 @@ def run(
 ) -> None:
     """List the deleted volumes that can still be restored."""
     with Cluster.connect(dir) as cluster:
-        volumes = selected(cluster, cluster.trash().list(pool), "", label)
+        volumes = selection(cluster, "", label).of(cluster.trash().list(pool))
     Output(json, wide).table(
         {"volumes": [asdict(each) for each in volumes]},
         ("#id", "name", "+kind", "pool", "#size", "+deleted", "expires", "claim"),

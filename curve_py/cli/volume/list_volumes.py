@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
-from curve_py.cli.selection import LabelFilter, PoolFilter, labels_text, selected
+from curve_py.cli.selection import LabelFilter, PoolFilter, labels_text, selection
 from curve_py.cli.volume.fields import (
     condition_fields,
     conditions_of,
@@ -29,7 +29,7 @@ def run(
 ) -> None:
     """List volumes with their used space, health, attachments and Kubernetes claim."""
     with Cluster.connect(dir) as cluster:
-        volumes = selected(cluster, cluster.volumes().list(), pool, label)
+        volumes = selection(cluster, pool, label).of(cluster.volumes().list())
         conditions = conditions_of(cluster, volumes)
     exports = Exports(ClusterDirectory(dir)).list()
     by_volume = {v.name: [e for e in exports if e.volume == v.name] for v in volumes}

@@ -9,9 +9,9 @@ import typer
 from curve_py.cli.options import AnyDirOption, JsonOption, ReadOnlyOption, SharedOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
+from curve_py.client.core import calls
+from curve_py.client.volumes import publishing
 from curve_py.local.node_access import attach_mode
-from curve_py.proto import meta_pb2 as pb
-from curve_py.records.volumes import MODE_TO_PROTO
 
 
 def run(
@@ -27,11 +27,7 @@ def run(
     """Permit a node to attach a volume with the node's own key."""
     mode = attach_mode(name, read_only, shared)
     with Cluster.connect(dir) as cluster:
-        volume_id = cluster.volumes().get(name).volume_id
-        request = pb.PublishVolumeRequest(
-            volume_id=volume_id, node_id=node, mode=MODE_TO_PROTO[mode]
-        )
-        cluster.client.call("PublishVolume", request)
+        calls.run(cluster.client, publishing.publish(name, node, mode))
     Output(json).result(
         {"published": name, "node": node, "mode": mode.value},
         f"Volume '{name}' is published to {node}, {mode.value}.",

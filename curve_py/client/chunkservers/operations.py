@@ -1,15 +1,28 @@
-"""The operations that list, drain and remove chunkservers."""
+"""The operations that list, drain and remove chunkservers, and that list their hosts."""
 
 from __future__ import annotations
 
 from curve_py.client.core.calls import Operation, Rpc
+from curve_py.errors import NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.chunkservers import ChunkserverInfo, chunkserver_info, store_id_bytes
+from curve_py.records.hosts import HostInfo, hosts_of
 
 
 def chunkservers() -> Operation[list[ChunkserverInfo]]:
     answer = yield Rpc("ListChunkservers", pb.ListChunkserversRequest())
     return [chunkserver_info(message) for message in answer.chunkservers]
+
+
+def hosts() -> Operation[list[HostInfo]]:
+    return hosts_of((yield from chunkservers()))
+
+
+def get_host(name: str) -> Operation[HostInfo]:
+    for host in (yield from hosts()):
+        if host.name == name:
+            return host
+    raise NotFoundError(f"There is no host '{name}'.", "See: curve host list")
 
 
 def drain_chunkserver(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from curve_py.client.core.calls import Operation, Rpc
-from curve_py.errors import InvalidError
+from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.volumes import VolumeInfo, volume_info
 from curve_py.types import CHUNK_BYTES
@@ -28,3 +28,10 @@ def check_stripes(stripe_unit_bytes: int, stripe_count: int) -> None:
 def get_volume(name: str) -> Operation[VolumeInfo]:
     answer = yield Rpc("GetVolume", pb.GetVolumeRequest(name=name))
     return volume_info(answer)
+
+
+def not_published(noun: str, name: str, node_id: str) -> NotFoundError:
+    to_node = f" to node '{node_id}'" * bool(node_id)
+    return NotFoundError(
+        f"{noun.capitalize()} '{name}' is not published{to_node}.", f"See: curve {noun} show {name}"
+    )

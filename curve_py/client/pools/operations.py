@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.client.core.requests import check_positive
-from curve_py.errors import InvalidError
+from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.by_name import record_from
 from curve_py.records.pools import PoolInfo
 from curve_py.rules.health.placement import placement_warning
+from curve_py.rules.selection import Selection
 from curve_py.types import uuid_text
 
 _OPTIONAL: Final = ("provisionable_bytes", "used_bytes", "free_bytes", "disk_free_bytes")
@@ -19,6 +21,18 @@ _OPTIONAL: Final = ("provisionable_bytes", "used_bytes", "free_bytes", "disk_fre
 def pools() -> Operation[list[PoolInfo]]:
     answer = yield Rpc("ListPools", pb.ListPoolsRequest())
     return [pool_info(message) for message in answer.pools]
+
+
+def get_pool(name: str) -> Operation[PoolInfo]:
+    for pool in (yield from pools()):
+        if pool.name == name:
+            return pool
+    raise NotFoundError(f"There is no pool '{name}'.", "See: curve pool list")
+
+
+def selection(pool: str, labels: Sequence[str] = ()) -> Operation[Selection]:
+    """Looks the pool up, so that a mistyped filter does not look like an empty list."""
+    return Selection((yield from get_pool(pool)) if pool else None, labels)
 
 
 def create_pool(

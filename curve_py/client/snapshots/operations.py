@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from functools import partial
 
 from curve_py.client.backups.operations import KeyFile, check_encryption, metadata_schedule, target
 from curve_py.client.core.attachment import FENCE_SECONDS
@@ -67,6 +66,12 @@ def rollback(name: str) -> Operation[VolumeInfo]:
     return volume_info((yield Rpc("RollbackVolume", request, FENCE_SECONDS)))
 
 
+def list_request(volume: str, group: str) -> pb.ListSnapshotsRequest:
+    """`volume` may also be VOLUME@NAME, or @NAME for the snapshots of that name of all volumes."""
+    volume, _, short_name = volume.partition("@")
+    return pb.ListSnapshotsRequest(volume_name=volume, short_name=short_name, group=group)
+
+
 class SnapshotPages:
     """A position in the list of snapshots, which the metaservers return one page at a time."""
 
@@ -74,19 +79,15 @@ class SnapshotPages:
         self, volume: str, group: str, with_space: bool, only_attached: bool = False
     ) -> None:
         self.has_more = True
-        volume, _, short_name = volume.partition("@")
-        self._request = partial(
-            pb.ListSnapshotsRequest,
-            volume_name=volume,
-            short_name=short_name,
-            group=group,
-            with_space=with_space,
-            only_attached=only_attached,
-        )
+        self._filters = volume, group
+        self._with_space, self._only_attached = with_space, only_attached
         self._after_id = 0
 
     def next_page(self) -> Operation[list[SnapshotInfo]]:
-        page = yield Rpc("ListSnapshots", self._request(after_id=self._after_id))
+        request = list_request(*self._filters)
+        request.with_space, request.only_attached = self._with_space, self._only_attached
+        request.after_id = self._after_id
+        page = yield Rpc("ListSnapshots", request)
         self.has_more = page.more and bool(page.snapshots)
         if self.has_more:
             self._after_id = page.snapshots[-1].id

@@ -21,10 +21,18 @@ Item = TypeVar("Item")
 PAGE_DEFAULT, PAGE_MAX = 100, 500
 TEXT_CHARACTERS_MAX = 2 * NAME_CHARACTERS_MAX + 1  # enough for VOLUME@NAME
 ID_END = 2**63
+_CONDITION_CHARACTERS_MAX = 2 * TEXT_CHARACTERS_MAX + 2  # enough for KEY!=VALUE
 
 Limit = Annotated[int, Query(ge=1, le=PAGE_MAX, description="The most items in the answer.")]
 After = Annotated[int, Query(ge=0, lt=ID_END, description="`next` of the previous page.")]
 Filter = Annotated[str, Query(max_length=TEXT_CHARACTERS_MAX)]
+OfPool = Annotated[
+    str, Query(max_length=TEXT_CHARACTERS_MAX, description="Only those of this pool.")
+]
+WithLabels = Annotated[
+    tuple[Annotated[str, Field(max_length=_CONDITION_CHARACTERS_MAX)], ...],
+    Query(description="Only those that meet each condition: KEY=VALUE, KEY!=VALUE or KEY."),
+]
 Force = Annotated[bool, Query(description="Delete it even while it is in use.")]
 SkipTrash = Annotated[bool, Query(description="Delete it for good, even if its pool has a trash.")]
 RefuseDeletions = Annotated[

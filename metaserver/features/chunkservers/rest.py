@@ -1,4 +1,4 @@
-"""The routes for chunkservers. Thread: the asyncio loop."""
+"""The routes for chunkservers and their hosts. Thread: the asyncio loop."""
 
 from __future__ import annotations
 
@@ -10,7 +10,9 @@ from pydantic import Field
 
 from curve_py.client.chunkservers import maintenance
 from curve_py.client.chunkservers import operations as chunkserver_operations
+from curve_py.client.pools.operations import selection
 from curve_py.records.chunkservers import ChunkserverInfo
+from curve_py.records.hosts import HostInfo
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
@@ -36,6 +38,11 @@ class ChangedChunkservers:
     chunkservers: Sequence[Chunkserver]
 
 
+@dataclass(frozen=True)
+class HostPage(shapes.Page):
+    hosts: Sequence[HostInfo]
+
+
 class Stores(shapes.Body):
     store_ids: Annotated[list[shapes.Name], Field(min_length=1, max_length=1024)]
 
@@ -48,11 +55,11 @@ class NewMaintenance(Stores):
 @router.get("/chunkservers")
 @needs("ListChunkservers")
 async def list_chunkservers(
-    cluster: Cluster, after: After = 0, limit: Limit = PAGE_DEFAULT
+    cluster: Cluster, pool: shapes.OfPool = "", after: After = 0, limit: Limit = PAGE_DEFAULT
 ) -> ChunkserverPage:
-    servers, following = shapes.page_of(
-        await cluster.run(chunkserver_operations.chunkservers()), after, limit
-    )
+    wanted = await cluster.run(selection(pool))
+    found = wanted.of_chunkservers(await cluster.run(chunkserver_operations.chunkservers()))
+    servers, following = shapes.page_of(found, after, limit)
     return ChunkserverPage([extended(Chunkserver, each) for each in servers], next=following)
 
 
@@ -91,3 +98,18 @@ async def begin_maintenance(cluster: Cluster, body: NewMaintenance) -> ChangedCh
 async def end_maintenance(cluster: Cluster, body: Stores) -> ChangedChunkservers:
     servers = await cluster.run(maintenance.end(body.store_ids))
     return ChangedChunkservers([extended(Chunkserver, each) for each in servers])
+
+
+@router.get("/hosts")
+@needs("ListChunkservers")
+async def list_hosts(cluster: Cluster, after: After = 0, limit: Limit = PAGE_DEFAULT) -> HostPage:
+    """Those that have chunkservers."""
+    found = await cluster.run(chunkserver_operations.hosts())
+    hosts, following = shapes.page_of(found, after, limit)
+    return HostPage(hosts, next=following)
+
+
+@router.get("/hosts/{name}")
+@needs("ListChunkservers")
+async def get_host(cluster: Cluster, name: PathName) -> HostInfo:
+    return await cluster.run(chunkserver_operations.get_host(name))

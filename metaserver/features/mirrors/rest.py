@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from curve_py.client.mirrors import operations
+from curve_py.client.pools.operations import selection
 from curve_py.client.repositories import operations as repository_operations
 from curve_py.errors import BusyError
 from curve_py.records.mirrors import MirrorClones, MirrorInfo
@@ -49,10 +50,12 @@ class Destination(shapes.Body):
 @router.get("")
 @needs("ListMirrors")
 async def list_mirrors(
-    cluster: Cluster, after: After = 0, limit: Limit = PAGE_DEFAULT
+    cluster: Cluster, pool: shapes.OfPool = "", after: After = 0, limit: Limit = PAGE_DEFAULT
 ) -> MirrorPage:
     """By name, and without their volumes."""
-    page, following = shapes.page_of(await cluster.run(operations.list_mirrors()), after, limit)
+    wanted = await cluster.run(selection(pool))
+    mirrors = wanted.of_mirrors(await cluster.run(operations.list_mirrors()))
+    page, following = shapes.page_of(mirrors, after, limit)
     return MirrorPage(page, next=following)
 
 

@@ -77,6 +77,12 @@ async def create_pool(cluster: Cluster, body: NewPool) -> PoolInfo:
     return await cluster.run(pool_operations.create_pool(**layout, settings=settings))
 
 
+@router.get("/pools/{name}")
+@needs("ListPools")
+async def get_pool(cluster: Cluster, name: PathName) -> PoolInfo:
+    return await cluster.run(pool_operations.get_pool(name))
+
+
 @router.patch("/pools/{name}", dependencies=_SAME)
 @needs("UpdatePool")
 async def update_pool(cluster: Cluster, name: PathName, body: PoolSettings) -> PoolInfo:

@@ -9,6 +9,8 @@ from dataclasses import dataclass
 
 from pydantic import Field
 
+from curve_py.client.core.requests import not_published
+from curve_py.client.pools.operations import selection
 from curve_py.client.shares import operations
 from curve_py.records.shares import ShareInfo, ShareServerInfo
 from metaserver.api.rest import shapes
@@ -17,7 +19,7 @@ from metaserver.api.rest.identity import ClusterById
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Force, Limit, PathName, extended
-from metaserver.features.volumes.rest import NewLayout, NewSize
+from metaserver.features.volumes.rest import NewLayout, NewSize, Unpublished, Withdrawal
 
 router = api_router("/shares", tag="shares")
 
@@ -47,9 +49,17 @@ class ShareChange(shapes.Body):
 
 @router.get("")
 @needs("ListShares")
-async def list_shares(cluster: Cluster, after: After = 0, limit: Limit = PAGE_DEFAULT) -> SharePage:
+async def list_shares(
+    cluster: Cluster,
+    pool: shapes.OfPool = "",
+    label: shapes.WithLabels = (),
+    after: After = 0,
+    limit: Limit = PAGE_DEFAULT,
+) -> SharePage:
+    wanted = await cluster.run(selection(pool, label))
     listed = await cluster.run(operations.list_shares())
-    page, following = shapes.page_by_id(listed.shares, lambda each: each.volume_id, after, limit)
+    shares = wanted.of(listed.shares)
+    page, following = shapes.page_by_id(shares, lambda each: each.volume_id, after, limit)
     return SharePage([extended(Share, each) for each in page], listed.servers, next=following)
 
 
@@ -84,3 +94,14 @@ async def delete_share(
 @needs("ResizeVolume")
 async def resize_share(cluster: ClusterById, name: PathName, body: NewSize) -> Share:
     return extended(Share, await cluster.run(operations.resize(name, body.size)))
+
+
+@router.post("/{name}/unpublish")
+@needs("UnpublishShare")
+async def unpublish_share(
+    cluster: ClusterById, name: PathName, body: Withdrawal | None = None
+) -> Unpublished:
+    node, force = (body.node or "", body.force) if body else ("", False)
+    if not (nodes := await cluster.run(operations.unpublish(name, node, force))):
+        raise not_published("share", name, node)
+    return Unpublished(nodes)

@@ -1,13 +1,14 @@
-"""The routes for snapshots, whose names are VOLUME@NAME. Thread: the asyncio loop."""
+"""The routes for snapshots (VOLUME@NAME) and their groups. Thread: the asyncio loop."""
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from pydantic import Field
 
+from curve_py.client.pools.operations import selection
 from curve_py.client.snapshots import operations
 from curve_py.proto.snapshot_pb2 import ListSnapshotsRequest, SnapshotList
 from curve_py.records.snapshots import SnapshotInfo, snapshot_info
@@ -19,6 +20,7 @@ from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Force, Limit, PathName
 from metaserver.domain.state import MetaState
 from metaserver.features.snapshots.rpc import matching_ids, snapshot_message
+from metaserver.features.volumes.records import Volume, facts_of
 from metaserver.service.passes import in_slices
 
 router = api_router("/snapshots", tag="snapshots")
@@ -39,11 +41,25 @@ class NewSnapshot(shapes.Body):
     labels: dict[shapes.Text, shapes.Text] = Field(default_factory=dict)
 
 
-async def _of_deleted_volumes(state: MetaState, request: ListSnapshotsRequest) -> SnapshotList:
-    ids, page = matching_ids(state, request), SnapshotList()
+class NewGroup(shapes.Body):
+    snapshots: list[shapes.Name] = Field(min_length=1, examples=[["data@monday", "wal@monday"]])
+    name: shapes.Text = Field("", description="By default, a group of several gets a new one.")
+    labels: dict[shapes.Text, shapes.Text] = Field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class SnapshotGroup:
+    name: str
+    snapshots: Sequence[Snapshot]
+
+
+async def _search(
+    state: MetaState, request: ListSnapshotsRequest, pool: str, admits: Callable[[Volume], bool]
+) -> SnapshotList:
+    """For the filters that ListSnapshots lacks."""
+    ids, page = matching_ids(state, request, pool), SnapshotList()
     async for snapshot_id in in_slices(ids[bisect_right(ids, request.after_id) :]):
-        each = state.volumes.get(snapshot_id)
-        if each and each.snapshot and not state.find_volume("", each.snapshot.volume_id):
+        if (each := state.volumes.get(snapshot_id)) and admits(each):
             if len(page.snapshots) == request.limit:
                 page.more = True
                 break
@@ -58,17 +74,28 @@ async def list_snapshots(
     volume: Filter = "",
     volume_id: OfVolume = 0,
     volume_deleted: bool = False,
+    group: Filter = "",
+    pool: shapes.OfPool = "",
+    label: shapes.WithLabels = (),
     after: After = 0,
     limit: Limit = PAGE_DEFAULT,
 ) -> SnapshotPage:
     """The snapshots of one volume, of deleted ones or of all, in order of id."""
-    request = ListSnapshotsRequest(
-        volume_name=volume, volume_id=volume_id, after_id=after, limit=limit
-    )
-    if volume_deleted:
-        page = await _of_deleted_volumes(await cluster.current_state(), request)
-    else:
+    wanted = await cluster.run(selection(pool, label))
+    request = operations.list_request(volume, group)
+    request.volume_id, request.after_id, request.limit = volume_id, after, limit
+    is_search = volume_deleted or pool or label
+    if volume or volume_id or not is_search:  # the leader refuses a volume outside the key's pool
         page = await cluster.client.call("ListSnapshots", request)
+    if is_search:
+        state = await cluster.current_state()
+
+        def admits(snapshot: Volume) -> bool:
+            if volume_deleted and state.find_volume("", facts_of(snapshot).volume_id):
+                return False
+            return wanted.admits_labels(dict(snapshot.labels))
+
+        page = await _search(state, request, pool, admits)
     snapshots = [shapes.extended(Snapshot, snapshot_info(each)) for each in page.snapshots]
     return SnapshotPage(snapshots, next=snapshots[-1].snapshot_id if page.more else None)
 
@@ -79,6 +106,14 @@ async def create_snapshot(cluster: ClusterById, body: NewSnapshot) -> Snapshot:
     operations.split_name(body.name)  # `create` would also take a list of names
     (taken,) = await cluster.run(operations.create([body.name], "", body.labels))
     return shapes.extended(Snapshot, taken)
+
+
+@router.post("/groups", status_code=201)
+@needs("CreateSnapshots")
+async def create_snapshot_group(cluster: Cluster, body: NewGroup) -> SnapshotGroup:
+    """Takes all at one point in time, or none."""
+    taken = await cluster.run(operations.create(body.snapshots, body.name, body.labels))
+    return SnapshotGroup(taken[0].group, [shapes.extended(Snapshot, each) for each in taken])
 
 
 @router.get("/{name}")

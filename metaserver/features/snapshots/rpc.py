@@ -180,8 +180,10 @@ def check_named(name: str, snapshot_id: int) -> None:
         raise InvalidError("The request names no snapshot.")
 
 
-def matching_ids(state: MetaState, request: pb.ListSnapshotsRequest) -> Sequence[int]:
-    """Sorted."""
+def matching_ids(
+    state: MetaState, request: pb.ListSnapshotsRequest, pool: str = ""
+) -> Sequence[int]:
+    """Sorted. The pool of a limited key takes the place of `pool`."""
     filters: dict[By, int | str] = {
         By.VOLUME_NAME: request.volume_name,
         By.VOLUME_ID: request.volume_id,
@@ -191,7 +193,7 @@ def matching_ids(state: MetaState, request: pb.ListSnapshotsRequest) -> Sequence
     found = [state.snapshots.find(by, key) for by, key in filters.items() if key]
     if request.only_attached:
         found.append(sorted(state.snapshots.attached))
-    if pool := own_pool():
+    if pool := own_pool() or pool:
         found.append(state.ids_in_pool(By.POOL_SNAPSHOT, pool))
     return common_ids(*found) if found else state.snapshots.listed_ids
 

@@ -9,11 +9,12 @@ from typing import Annotated
 from fastapi import Path
 
 from curve_py.client.trash import operations as trash
+from curve_py.rules.selection import Selection
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
-from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Limit
+from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Limit
 from metaserver.features.volumes.rest import Volume, volume_of
 
 router = api_router("/trash", tag="trash")
@@ -35,11 +36,21 @@ class Restoration(shapes.Body):
 @router.get("")
 @needs("ListTrash")
 async def list_trash(
-    cluster: Cluster, pool: Filter = "", after: After = 0, limit: Limit = PAGE_DEFAULT
+    cluster: Cluster,
+    pool: shapes.OfPool = "",
+    label: shapes.WithLabels = (),
+    after: After = 0,
+    limit: Limit = PAGE_DEFAULT,
 ) -> TrashPage:
-    """In order of id, and at most 200 on a page."""
-    volumes, following = await cluster.run(trash.page(pool, after, limit))
-    return TrashPage(volumes, next=following)
+    """In order of id."""
+    wanted = Selection(None, label)  # the leader looks the pool up
+    found: list[trash.TrashedVolume] = []
+    following: int | None = after
+    while following is not None and len(found) < limit:
+        count = trash.PAGE_MAX if label else limit - len(found)
+        volumes, following = await cluster.run(trash.page(pool, following, count))
+        found += wanted.of(volumes)
+    return TrashPage(found[:limit], next=found[limit - 1].volume_id if found[limit:] else following)
 
 
 @router.post("/{volume_id}/restore")

@@ -1,4 +1,4 @@
-"""The routes that search, create and change volumes. Thread: the asyncio loop."""
+"""The routes that search, create, change and publish volumes. Thread: the asyncio loop."""
 
 from __future__ import annotations
 
@@ -7,8 +7,11 @@ from dataclasses import dataclass
 from operator import itemgetter
 from typing import Literal
 
+from pydantic import Field
+
 from curve_py.client.core import requests
-from curve_py.client.volumes import conditions, operations
+from curve_py.client.pools.operations import selection
+from curve_py.client.volumes import conditions, operations, publishing
 from curve_py.records.volumes import VolumeInfo, VolumeUsage, volume_info
 from curve_py.types import CHUNK_BYTES, CLAIM_LABEL
 from metaserver.api.convert import volume_message
@@ -94,6 +97,21 @@ class QosChange(shapes.Body):
     burst_seconds: shapes.Amount | None = None
 
 
+class NewPublication(shapes.Body):
+    node: shapes.Name = Field(description="The node id of its key.")
+    mode: Literal["exclusive", "shared", "read_only"] = "exclusive"
+
+
+class Withdrawal(shapes.Body):
+    node: shapes.Name | None = Field(None, description="Only from this node; by default from all.")
+    force: bool = Field(False, description="Take it even while in use. Its users get I/O errors.")
+
+
+@dataclass(frozen=True)
+class Unpublished:
+    nodes: Sequence[str]
+
+
 def volume_of(info: VolumeInfo) -> Volume:
     return shapes.extended(Volume, info, claim=_claim(info.labels), nodes=_nodes(info))
 
@@ -146,6 +164,8 @@ async def list_volumes(
     search: Filter = "",
     with_labels: bool = False,
     volume_id: OfVolume = 0,
+    pool: shapes.OfPool = "",
+    label: shapes.WithLabels = (),
     health: Health = "",
     sort: Literal["id", "name", "claim", "pool", "size"] = "id",
     descending: bool = False,
@@ -156,10 +176,14 @@ async def list_volumes(
     `with_labels`, also of a KEY=VALUE. Only in the default order do the later pages stay in place
     when a volume is deleted.
     """
+    wanted = await cluster.run(selection(pool, label))
     state = await cluster.current_state()
-    ids = state.plain_ids_in(own_pool())
+    ids = state.plain_ids_in(own_pool() or pool)
     if volume_id:
         ids = common_ids([volume_id], ids)
+    if label:
+        found = _records(state, ids)
+        ids = [each.volume_id async for each in found if wanted.admits_labels(dict(each.labels))]
     if words := set(search.casefold().split()):
         found = _records(state, ids)
         ids = [each.volume_id async for each in found if _matches(each, words, with_labels)]
@@ -236,3 +260,20 @@ async def label_volume(cluster: ClusterById, name: PathName, body: LabelChange) 
 @needs("SetVolumeQos")
 async def set_volume_qos(cluster: ClusterById, name: PathName, body: QosChange) -> Volume:
     return volume_of(await cluster.run(operations.set_volume_qos(name, **body.model_dump())))
+
+
+@router.post("/{name}/publish")
+@needs("PublishVolume")
+async def publish_volume(cluster: ClusterById, name: PathName, body: NewPublication) -> Volume:
+    """Lets the node attach it. The volume lists its `publications`."""
+    return volume_of(await cluster.run(publishing.publish(name, body.node, body.mode)))
+
+
+@router.post("/{name}/unpublish")
+@needs("UnpublishVolume")
+async def unpublish_volume(
+    cluster: ClusterById, name: PathName, body: Withdrawal | None = None
+) -> Unpublished:
+    """From `node`, or from all. A volume in use needs `force`."""
+    node, force = (body.node or "", body.force) if body else ("", False)
+    return Unpublished(await cluster.run(publishing.unpublish(name, node, force)))

@@ -20,8 +20,9 @@ pytestmark = pytest.mark.real_time  # each size has a simulation of its own
 
 GIB = 1 << 30
 MAY_READ = {
-    # Only the recovery from a disaster, and the backup of the metadata.
+    # Only the recovery from a disaster, the backup of the metadata, and a search.
     "snapshots": {
+        "GET /snapshots (label)",
         "AssessLoss",
         "GetHistory",
         "ReadMetadata",
@@ -34,6 +35,8 @@ MAY_READ = {
         "ListNames (volume)",
         "GET /backups (search)",
         "GET /volumes (search)",
+        "GET /trash (label)",
+        "GET /volumes (label)",
         "GET /volumes (sort)",
         "GET /volumes (health)",
         "GET /protection (all)",
@@ -45,6 +48,7 @@ MAY_READ = {
         "duty PolicyKeeper.run",
         "duty Pruning.run",
         "duty Schedules.run",
+        "duty VolumeMetrics.while_leading",
     },
     # The unfinished ones, of which a cluster at rest has none.
     "tasks": {
@@ -71,6 +75,7 @@ MAY_READ = {
         "POST /policies/{name}/resume",
         "metrics",
         "duty HealthMetrics.while_leading",
+        "duty VolumeMetrics.while_leading",
         "duty Workers.supervise",
     },
 }
@@ -93,6 +98,7 @@ REFUSED = {
     "POST /mirrors/{name}/drill",
     "POST /mirrors/{name}/move",
     "POST /mirrors/{name}/resync",
+    "POST /shares/{name}/unpublish",
     "POST /volumes/import",
 }
 
@@ -116,6 +122,11 @@ async def volumes(rpc, rest, url):
     assert [v.name for v in (await rpc("ListVolumes", node_id="n")).volumes] == ["v"]
     await rpc("DetachVolume", attachment_id=held.id, **one)
     await rpc("UnpublishVolume", node_id="n", **one)
+    for verb in ("publish", "unpublish"):
+        await rest(f"POST /volumes/{{name}}/{verb}", "v", {"node": "n"})
+    await rest("POST /snapshots/groups", "", {"snapshots": ["v@g"], "name": "g"})
+    assert (await rest("GET /snapshots", group="g", pool="default", label="a!=b"))["snapshots"]
+    await rest("DELETE /snapshots/{name}", "v@g")
     for call in ("GetVolume", "GetVolumeUsage", "OpenHeadroom", "ListTransfers"):
         await rpc(call, **one)
     await rpc("TraceVolume", duration_ms=1, **one)
@@ -167,6 +178,12 @@ async def lists(rpc, rest, url):
     for path in ("status", "health", "session", "events", "chunkservers", "metaservers", "pools"):
         await rest(f"GET /{path}")
     await rest("GET /volumes (search)", search="other-1")
+    for path in ("volumes", "snapshots"):
+        assert (await rest(f"GET /{path}", pool="default", limit=2))["next"]
+        assert not (await rest(f"GET /{path} (label)", label="none"))[path]
+    assert not (await rest("GET /trash (label)", label="none"))["volumes"]
+    await rest("GET /hosts/{name}", (await rest("GET /hosts"))["hosts"][0]["name"])
+    await rest("GET /pools/{name}", "default")
     await rest("GET /volumes (sort)", sort="name", limit=1)
     assert not (await rest("GET /volumes (health)", health="not healthy"))["total"]
     assert (await rest("GET /volumes (health)", health="healthy", limit=1))["next"]
@@ -251,6 +268,7 @@ async def shares_and_exports(rpc, rest, url):
     await rest("GET /shares/{name}", "t")
     await rest("PATCH /shares/{name}", "t", {"allow": ["127.0.0.0/8"]})
     await rest("POST /shares/{name}/resize", "t", {"size": "2GiB"})
+    await rest("POST /shares/{name}/unpublish", "t")
     await rest("DELETE /shares/{name}", "t", force=True)
     await rpc("CreateVolume", name="e", size_bytes=GIB)
     gateway = {"name": "g", "instance_id": bytes(range(16)), "address": "127.0.0.2:4420"}
