@@ -115,7 +115,8 @@ def measured(tmp_path: Path, *words: str) -> tuple[str, list[dict]]:
     """Runs briefly on temporary clusters, and returns the tables and the results."""
     report, page = tmp_path / "a.json", tmp_path / "a.html"
     command = [sys.executable, "-m", "curve_py.cli.main", "bench", "run", "--runs=1"]
-    command += ["--seconds=1", "--volume-size=64MiB", "--no-drain", f"--json={report}", *words]
+    command += ["--seconds=1", "--volume-size=64MiB", f"--json={report}", *words]
+    command += ["--no-drain"] * ("--drain" not in words)
     with tempfile.TemporaryDirectory() as short:  # the agent's socket needs a short path
         environment = os.environ | {"TMPDIR": short}
         bench = subprocess.Popen([*command, f"--html={page}"], cwd="/", env=environment)
