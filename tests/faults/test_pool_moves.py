@@ -17,7 +17,7 @@ from harness.loads.verifying_client import STRIDE_BYTES
 from harness.models.volume import KIB, MIB, Model
 from harness.wait import eventually
 
-from curve_py.errors import ConflictError, CurveError, FencedError
+from curve_py.errors import ConflictError, CurveError, FencedError, NoSpaceError
 from curve_py.worker.moves import MoveJob
 from curve_py.worker.worker import Worker
 
@@ -188,6 +188,35 @@ def test_a_cancelled_move_leaves_the_volume_in_use_where_it_was(stage, step, _):
         writing.goes_on()
         writes = writing.stop()
     stage.assert_whole("fast" if step == "switched" else "default", writes)
+    stage.assert_nothing_leaks()
+
+
+def fill(stage, pool):
+    stage.volumes.create("filler", 256 * MIB, pool=pool)
+    with stage.volumes.open("filler") as filler, contextlib.suppress(NoSpaceError):
+        for offset in range(0, filler.size, MIB):
+            filler.write(offset, b"f" * MIB)
+    eventually(lambda: stage.volumes.get("filler").health == "full", "a heartbeat that says so")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("step", ["copying", "frozen"])
+def test_a_target_that_fills_holds_up_the_move_and_not_the_volume(stage, step):
+    with stage.volumes.open("db") as volume, Writing(volume) as writing:
+        stage.move_until(step)
+        fill(stage, "fast")
+        stage.release()
+        eventually(
+            lambda: stage.client.transfers().get(stage.task_id),
+            holds=lambda task: "pool fast is nearly full" in task.error,
+        )
+        writing.goes_on()
+        assert stage.volumes.get("db").pool == "default"
+        stage.volumes.delete("filler")
+        stage.wait_moved()
+        writing.goes_on()
+        writes = writing.stop()
+    stage.assert_whole("fast", writes)
     stage.assert_nothing_leaks()
 
 

@@ -103,13 +103,26 @@ class PoolMoves:
         """Behind a snapshot, each overwrite needs new space. Raises NoSpaceError."""
         if all(each.mode is AttachMode.READ_ONLY for each in volume.attachments):
             return
-        fill = fill_of(self._state, self._meta.health, volume.pool_id)
-        if fill.is_full or 100 * fill.fraction >= LOAD_FILL_PERCENT_MAX:
+        if self._is_nearly_full(volume):
             raise NoSpaceError(
                 f"Pool '{self._state.pools[volume.pool_id].name}' is nearly full, and writes to "
                 f"'{volume.name}' need more space there while it moves.",
                 "Free space in that pool, or move the volume while it is detached.",
             )
+
+    def _check_target_has_room(self, transfer: Transfer) -> None:
+        """A volume that can be written must not switch to a pool in which it cannot."""
+        if self._is_nearly_full(self._state.volumes[move_of(transfer).target_id]):
+            raise NoSpaceError(
+                f"A store of pool {move_of(transfer).pool_name} is nearly full, so "
+                f"'{transfer.name}' stays where it has room.",
+                "Free space there, or add chunkservers. Or give the move up: curve task cancel "
+                f"{transfer.transfer_id}",
+            )
+
+    def _is_nearly_full(self, volume: Volume) -> bool:
+        fill = fill_of(self._state, self._meta.health, volume.pool_id)
+        return fill.is_full or 100 * fill.fraction >= LOAD_FILL_PERCENT_MAX
 
     async def run(self) -> None:
         def wanted() -> list[int]:
@@ -243,6 +256,7 @@ class PoolMoves:
             check_switchable(self._state, transfer)
         except RefusedError as refused:
             raise error_of(refused.refusal) from None
+        self._check_target_has_room(transfer)
         volume = self._state.volumes[transfer.volume_id]
         for each in volume.attachments:
             if not self._meta.map_watches.has_confirmed(each.attachment_id, transfer.transfer_id):
@@ -284,6 +298,7 @@ class PoolMoves:
         if not pool_moves.is_frozen(state, state.volumes[transfer.volume_id]):
             return
         if commands.is_copied_whole(state, transfer):
+            self._check_target_has_room(transfer)
             await self._meta.change(commands.SwitchPool(transfer.transfer_id))
         else:
             await self._take_snapshot(transfer, seconds)
