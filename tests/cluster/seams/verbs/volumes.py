@@ -116,7 +116,7 @@ def compare_replicas(world):
     def is_compared():
         """Not while a restarted replica still catches up."""
         checks = world.client.volumes().check(volume.name)
-        assert not [each for each in checks if each.differences]
+        assert not any(each.differences for each in checks), (volume.name, checks)
         return not any(each.error for each in checks)
 
     eventually(is_compared, seconds=STEP_SECONDS_MAX)
