@@ -21,6 +21,12 @@ class Idle(NamedTuple):
 IDLE = (
     Idle(
         ("backup restore",),
+        ("if_needed",),
+        lambda v: v["file"],
+        "with --output, because a file does not say which backup it holds",
+    ),
+    Idle(
+        ("backup restore",),
         ("wait",),
         lambda v: v["file"] and not v["wait"],
         "with --output, because this command itself writes the file",

@@ -25,6 +25,9 @@ JsonOption = Annotated[
 ]
 WideOption = Annotated[bool, typer.Option("--wide", help="Show all columns.")]
 YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask on a terminal.")]
+IfNeededOption = Annotated[
+    bool, typer.Option("--if-needed", help="Succeed without a change if it is so already.")
+]
 SharedOption = Annotated[
     bool, typer.Option("--shared", help="Attach beside other shared attachments.")
 ]

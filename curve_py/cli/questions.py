@@ -10,18 +10,12 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 
-def _deletion(values: Mapping[str, Any]) -> str:
-    return f"Delete {', '.join(values['names'])} for good?"
-
-
 def _if_lost(what: str) -> Callable[[Mapping[str, Any]], str]:
     return lambda v: f"Give up the data of {what.format_map(v)} for good?" if v["lost"] else ""
 
 
 # Each gets the values of the verb's parameters. Empty: this command line destroys nothing.
 QUESTIONS: dict[str, Callable[[Mapping[str, Any]], str]] = {
-    "backup delete": _deletion,
-    "snapshot delete": _deletion,
     "chunkserver remove": _if_lost("chunkserver {chunkserver}"),
     "disk remove": _if_lost("disk {disk}"),
     "host remove": _if_lost("host {name}"),

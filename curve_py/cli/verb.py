@@ -16,8 +16,15 @@ import typer
 import typer.core
 import typer.main
 
+from curve_py.cli import repeat
 from curve_py.cli.idle_options import idle_options
-from curve_py.cli.options import DirOption, MetaserversOption, SecretOption, YesOption
+from curve_py.cli.options import (
+    DirOption,
+    IfNeededOption,
+    MetaserversOption,
+    SecretOption,
+    YesOption,
+)
 from curve_py.cli.output import Output
 from curve_py.cli.questions import QUESTIONS
 from curve_py.cli.typed_values import reading_of
@@ -60,7 +67,15 @@ class Verb(typer.core.TyperCommand):
             yes, question = ctx.params.pop("yes"), QUESTIONS[self.title](ctx.params)
             output.confirm(question, yes=yes or not question)
         ctx.obj = {each.name: ctx.params.pop(each.name) for each in self.shared}
-        return super().invoke(ctx)
+        given = {name for name in ctx.params if _is_given(ctx, name)}
+        ctx.params.pop("if_needed", None)
+        with repeat.command_line(given):
+            return super().invoke(ctx)
+
+
+def _is_given(ctx: Any, parameter: str) -> bool:
+    source = ctx.get_parameter_source(parameter)
+    return source is not None and source.name == "COMMANDLINE"
 
 
 class _ClusterVerb(Verb):
@@ -102,6 +117,10 @@ def _asking(yes: YesOption = False) -> None:
     """Only declares the option."""
 
 
+def _repeating(if_needed: IfNeededOption = False) -> None:
+    """Only declares the option."""
+
+
 def sharing(options: Callable[..., None]) -> Callable[[_Run], _Run]:
     """Gives a verb the parameters of `options`, after its argument. `ctx.obj` has their values."""
 
@@ -134,6 +153,8 @@ def command_of(noun: str, name: str, run: Callable[..., None], *, is_local: bool
     if run in _SHARED:
         command.shared = command.params[1:1] = _command(name, _SHARED[run], Verb).params
     command.title = f"{noun} {name}".strip()
+    if command.title in repeat.VERBS:
+        command.params += _command(name, _repeating, Verb).params
     if command.title in QUESTIONS:
         command.params += _command(name, _asking, Verb).params
     return command
@@ -159,4 +180,6 @@ def for_each(names: Sequence[_Name], act: Callable[[_Name], None], *, as_json: b
                 raise
     if collects:
         results = [json.loads(line) for line in printed.getvalue().splitlines()]
-        Output(as_json=True).result({"results": results})
+        changes = [each["changed"] for each in results if "changed" in each]
+        summary = {"changed": any(changes)} if changes else {}
+        Output(as_json=True).result({"results": results, **summary})

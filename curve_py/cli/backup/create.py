@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
 from dataclasses import asdict
 from typing import Annotated
 
 import typer
 
+from curve_py.backup.catalog import BackupCatalog, BackupInfo
 from curve_py.backup.named import stored_key
+from curve_py.cli import repeat
 from curve_py.cli.backup.options import (
     BackupArgument,
     EncryptOption,
@@ -18,6 +21,7 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import wait_for
 from curve_py.client import Cluster
+from curve_py.errors import CurveError
 from curve_py.sizes import format_size
 
 
@@ -40,16 +44,28 @@ def run(
     """
     output = Output(json)
     with Cluster.connect(dir) as cluster:
+        known = _complete_backup(cluster, snapshot, to)
+        if known and not known.base and repeat.if_needed():
+            full = False  # the cluster then accepts the one that is there
         task = cluster.backups().create(snapshot, to, key_file=key_file, rate=rate, full=full)
         if not (key_file or stored_key(task.url, cluster.client.call)):
             output.note("The backup is not encrypted, because its repository has no key.")
         if not wait:
             sentence = f"Task {task.task_id} backs up '{snapshot}'. See: curve task list"
-            return output.result({"task": asdict(task)}, sentence)
+            return output.result({"task": asdict(task), "changed": not known}, sentence)
         task = wait_for(cluster, task.task_id, output)
     what = f"of changes since '{task.base}'" if task.base else "in full"
     return output.result(
-        {"task": asdict(task)},
+        {"task": asdict(task), "changed": not known},
         f"Backup '{snapshot}' is complete in {task.url}.",
         f"It stores {format_size(task.done_bytes)} {what} as {format_size(task.stored_bytes)}.",
     )
+
+
+def _complete_backup(cluster: Cluster, snapshot: str, url: str) -> BackupInfo | None:
+    with contextlib.suppress(CurveError):  # the backup itself says what is wrong
+        found = BackupCatalog(url, cluster).get(snapshot)
+        taken_at_ms = cluster.snapshots().get(snapshot).created_at_ms
+        if found.state == "complete" and found.taken_at_ms == taken_at_ms:
+            return found
+    return None

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Annotated
 
 import typer
 
 from curve_py.backup.catalog import BackupCatalog
+from curve_py.cli import repeat
 from curve_py.cli.backup.options import (
     KEEPS_VERSIONS,
     FromOption,
     reachable_cluster,
     repository_url,
 )
-from curve_py.cli.options import AnyDirOption, JsonOption
+from curve_py.cli.options import AnyDirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.verb import NamesArgument, for_each
 from curve_py.sizes import format_size
@@ -25,25 +27,35 @@ def run(
     force: Annotated[
         bool, typer.Option("--force", help="Also while a volume is being loaded from it.")
     ] = False,
+    yes: YesOption = False,
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """Delete a backup. The other backups stay whole. A URL needs no cluster."""
     url = repository_url(url, dir)
+    output, doomed = Output(json), names
+    if repeat.if_needed():
+        with reachable_cluster(dir) as cluster:
+            catalog = BackupCatalog(url, cluster)
+            doomed = [name for name in names if repeat.present(partial(catalog.get, name))]
+    output.confirm(f"Delete {', '.join(doomed)} for good?", yes=yes or not doomed)
 
     def delete(name: str) -> None:
         with reachable_cluster(dir) as cluster:
             catalog = BackupCatalog(url, cluster)
-            deleted_bytes = catalog.delete(name, force=force)
-        Output(json).result(
-            {
-                "deleted": name,
-                "deleted_bytes": deleted_bytes,
-                "keeps_versions": catalog.keeps_versions,
-            },
-            f"Backup '{name}' is deleted from {url}, with {format_size(deleted_bytes)} of data "
-            "that no other backup uses.",
-            *[KEEPS_VERSIONS] * catalog.keeps_versions,
-        )
+            gone = {"deleted": name, "deleted_bytes": 0, "keeps_versions": False}
+            with repeat.unless_gone(output, gone):
+                deleted_bytes = catalog.delete(name, force=force)
+                output.result(
+                    {
+                        "deleted": name,
+                        "deleted_bytes": deleted_bytes,
+                        "keeps_versions": catalog.keeps_versions,
+                        "changed": True,
+                    },
+                    f"Backup '{name}' is deleted from {url}, with {format_size(deleted_bytes)} of "
+                    "data that no other backup uses.",
+                    *[KEEPS_VERSIONS] * catalog.keeps_versions,
+                )
 
     for_each(names, delete, as_json=json)

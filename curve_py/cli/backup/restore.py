@@ -9,6 +9,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.backup.options import (
     FromOption,
     KeyOption,
@@ -20,6 +21,7 @@ from curve_py.cli.backup.options import (
     reachable_cluster,
     repository_url,
 )
+from curve_py.cli.backup.restored import restore_traits
 from curve_py.cli.options import AnyDirOption, JsonOption, PoolOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import labels_text
@@ -95,11 +97,16 @@ def run(
     if file is None:
         check_running(ClusterDirectory(dir))
         with Cluster.connect(dir) as cluster:
-            volume = cluster.backups().restore(
-                backup, name, url, key_file=key_file, size=size, pool=pool, rate=rate
+            restore = partial(cluster.backups().restore, backup, name, url, key_file=key_file)
+            volume, changed = repeat.create(
+                f"Volume '{name}'",
+                partial(restore, size=size, pool=pool, rate=rate),
+                partial(cluster.volumes().get, name),
+                partial(restore_traits, cluster, backup, url, size, pool, output),
+                is_unfinished=lambda found: found.load_id,
             )
             remarks = inheritance.sentence("restore"), _labels_line(volume)
-            report_load(cluster, volume, output, *remarks, wait=wait)
+            report_load(cluster, volume, output, *remarks, wait=wait, changed=changed)
         return
     from curve_py.backup.catalog import BackupCatalog  # the import would delay a volume
 
@@ -116,6 +123,7 @@ def run(
         {
             "file": str(file),
             "skipped": [{"offset": at, "length": length} for at, length in skipped],
+            "changed": True,
         },
         f"Backup '{backup}' is written to {file}.",
         *(

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.gateway.fields import (
     GatewayOption,
     TimeoutOption,
@@ -22,8 +24,11 @@ from curve_py.cli.nvme_options import (
 )
 from curve_py.cli.options import DirOption, JsonOption, RawOption
 from curve_py.cli.output import Output
-from curve_py.client import Cluster
+from curve_py.client import Cluster, ExportInfo
 from curve_py.client.gateways.operations import WAIT_SECONDS
+from curve_py.lists import split_list
+
+_REMEDY = "Change it with `curve gateway allow`, `disallow` or `move`."
 
 
 def run(
@@ -48,8 +53,26 @@ def run(
     admitted, here or by `curve gateway allow`.
     """
     access = access_of(allow_host, any_host, host_key, controller_key)
+
+    def traits(found: ExportInfo) -> repeat.Traits:
+        return {
+            "hosts": (
+                {each.nqn for each in found.hosts},
+                {each.nqn for each in access.hosts} or None,
+            ),
+            "admitting any host": (found.any_host, any_host or None),
+            "being read-only": (found.read_only, read_only or None),
+            "gateways": (
+                {each.gateway for each in found.paths},
+                set(split_list(gateway or ())) or None,
+            ),
+        }
+
     with Cluster.connect(dir) as cluster:
-        export = cluster.gateways().export(
+        find = partial(cluster.gateways().get, volume)
+        is_new = repeat.look_up(find) is None
+        make = partial(
+            cluster.gateways().export,
             volume,
             hosts=access.hosts,
             any_host=any_host,
@@ -57,4 +80,10 @@ def run(
             gateways=gateway or (),
             raw=raw,
         )
-        print_change(Output(json), cluster, export, timeout if wait else 0)
+        # Only the cluster can compare keys. It accepts an export that is exactly the same.
+        export = (
+            make()
+            if host_key
+            else repeat.create(f"The export of '{volume}'", make, find, traits, remedy=_REMEDY)[0]
+        )
+        print_change(Output(json), cluster, export, timeout if wait else 0, changed=is_new)

@@ -44,7 +44,9 @@ def connect_lines(export: ExportInfo) -> list[str]:
     return ["Connect each host to every gateway:", *commands] if commands else []
 
 
-def print_change(output: Output, cluster: Cluster, export: ExportInfo, wait_seconds: float) -> None:
+def print_change(
+    output: Output, cluster: Cluster, export: ExportInfo, wait_seconds: float, **more: object
+) -> None:
     """Waits until the gateways have applied a change, and says how to connect."""
     if wait_seconds:
         export = cluster.gateways().wait(export.name, wait_seconds)
@@ -56,4 +58,4 @@ def print_change(output: Output, cluster: Cluster, export: ExportInfo, wait_seco
         lines.append(f"Its gateways have yet to apply this. See: curve gateway show {export.name}")
     if len(export.paths) == 1 and not export.pinned:
         lines.append("It gets a second gateway as soon as one is up.")
-    output.result({"export": export_fields(export)}, *lines, *connect_lines(export))
+    output.result({"export": export_fields(export), **more}, *lines, *connect_lines(export))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from curve_py.cli import repeat
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.verb import NamesArgument, for_each
@@ -20,8 +21,8 @@ def run(
     """
 
     def remove(name: str) -> None:
-        with Cluster.connect(dir) as cluster:
+        with Cluster.connect(dir) as cluster, repeat.unless_gone(Output(json), {"removed": name}):
             cluster.gateways().remove(name)
-        Output(json).result({"removed": name}, f"Gateway {name} is removed.")
+            Output(json).result({"removed": name, "changed": True}, f"Gateway {name} is removed.")
 
     for_each(names, remove, as_json=json)

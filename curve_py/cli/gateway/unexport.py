@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.gateway.fields import (
     VolumeArgument,
 )
@@ -23,9 +24,10 @@ def run(
     json: JsonOption = False,
 ) -> None:
     """End the export of a volume on gateways. The data stays."""
-    with Cluster.connect(dir) as cluster:
+    gone = {"unexported": volume, "was_exported": False}
+    with Cluster.connect(dir) as cluster, repeat.unless_gone(Output(json), gone):
         was_exported = cluster.gateways().unexport(volume, force=force)
-    Output(json).result(
-        {"unexported": volume, "was_exported": was_exported},
-        f"Volume '{volume}' is {'no longer' if was_exported else 'not'} exported on gateways.",
-    )
+        Output(json).result(
+            {"unexported": volume, "was_exported": was_exported, "changed": was_exported},
+            f"Volume '{volume}' is {'no longer' if was_exported else 'not'} exported on gateways.",
+        )

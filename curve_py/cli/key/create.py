@@ -3,15 +3,24 @@
 from __future__ import annotations
 
 from dataclasses import asdict
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from curve_py.access.key import Role
+from curve_py.cli import repeat
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.client import Cluster
+from curve_py.client import Cluster, KeyInfo
+from curve_py.client.access.keys import own_key
+from curve_py.client.core.calls import run as run_operation
+from curve_py.discovery.resolve import resolve
+from curve_py.errors import UnauthenticatedError
+from curve_py.user_files import expand_home
+
+_REMEDY = "A key cannot be changed or written again. Revoke it, or choose another name."
 
 
 def run(
@@ -35,10 +44,39 @@ def run(
     json: JsonOption = False,
 ) -> None:
     """Create a key with a role. Clients and services use its file in place of the secret."""
+    called = f"Key '{name}'"
+
+    def find() -> KeyInfo | None:
+        valid = (each for each in cluster.keys().list() if not each.revoked_at_ms)
+        return next((each for each in valid if each.name == name), None)
+
+    def traits(found: KeyInfo) -> repeat.Traits:
+        return {
+            "role": (found.role, str(role)),
+            "pool": (found.pool, pool or None),
+            "node or gateway": (found.subject, subject or None),
+            f"being in {output}": (_name_of_key(dir, expand_home(output)) == name, True),
+        }
+
     with Cluster.connect(dir) as cluster:
-        key = cluster.keys().create(name, role, output, pool=pool, subject=subject)
+        make = partial(cluster.keys().create, name, role, output, pool=pool, subject=subject)
+        key, changed = repeat.create(called, make, find, traits, remedy=_REMEDY)
     scope = (key.subject and f" for {key.subject}") + (key.pool and f" in pool '{key.pool}'")
-    Output(json).result(
+    repeat.report(
+        Output(json),
+        called,
+        changed,
         {"key": asdict(key), "file": str(output)},
         f"Key '{key.name}' has the role {key.role}{scope}. Its only copy is in {output}.",
     )
+
+
+def _name_of_key(directory: Path | None, file: Path) -> str:
+    """Asks the cluster, because the file may hold an earlier key of the same name."""
+    if not file.exists():
+        return ""
+    with Cluster.connect(metaservers=resolve(directory, None, None)[0], secret=file) as cluster:
+        try:
+            return run_operation(cluster.client, own_key()).name
+        except UnauthenticatedError:
+            return ""

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import asdict
 from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.backup.options import order_lines
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.verb import NamesArgument, for_each
-from curve_py.client import Cluster
+from curve_py.client import Cluster, KeyInfo
 
 _NAMED_MAX = 20
 
@@ -36,32 +38,33 @@ def run(
     """
 
     def revoke(name: str) -> None:
-        with Cluster.connect(dir) as cluster:
+        with Cluster.connect(dir) as cluster, repeat.unless_gone(Output(json), {"key": None}):
             # A key that revokes itself could not ask afterwards.
-            made = _keys_made_by(cluster, name)
+            valid = {key.name: key for key in cluster.keys().list() if not key.revoked_at_ms}
+            made = _keys_made_by(valid.values(), name)
             key = cluster.keys().revoke(name, forget=forget, adopt=adopt)
-        output = Output(json)
-        lines = [
-            f"The join token '{name}' is revoked."
-            if key.expires_at_ms
-            else f"Key '{name}' is revoked, and its attachments are fenced.",
-            *order_lines(key.backups),
-        ]
-        if any(each.paused for each in key.backups.orders):
-            lines.append(f"To resume its paused backups, run: curve backup adopt --key {name}")
-        if not all(each.paused for each in key.backups.orders):
-            lines.append(
-                "The backups that go on have no recorded owner, so this key may have ordered "
-                "them. Remove those that you do not trust, and run: curve backup adopt --unowned"
-            )
-        output.result({"key": asdict(key)}, *lines)
-        if made:
-            output.note(f"The keys that it has made stay valid: {made}.")
+            output = Output(json)
+            lines = [
+                f"The join token '{name}' is revoked."
+                if key.expires_at_ms
+                else f"Key '{name}' is revoked, and its attachments are fenced.",
+                *order_lines(key.backups),
+            ]
+            if any(each.paused for each in key.backups.orders):
+                lines.append(f"To resume its paused backups, run: curve backup adopt --key {name}")
+            if not all(each.paused for each in key.backups.orders):
+                lines.append(
+                    "The backups that go on have no recorded owner, so this key may have ordered "
+                    "them. Remove those that you do not trust, and run: "
+                    "curve backup adopt --unowned"
+                )
+            output.result({"key": asdict(key), "changed": forget or name in valid}, *lines)
+            if made:
+                output.note(f"The keys that it has made stay valid: {made}.")
 
     for_each(names, revoke, as_json=json)
 
 
-def _keys_made_by(cluster: Cluster, name: str) -> str:
-    keys = (key for key in cluster.keys().list() if not (key.revoked_at_ms or key.expires_at_ms))
-    names = [key.name for key in keys if key.made_by == name]
+def _keys_made_by(valid: Iterable[KeyInfo], name: str) -> str:
+    names = [key.name for key in valid if key.made_by == name and not key.expires_at_ms]
     return ", ".join(names[:_NAMED_MAX]) + ", and more" * (len(names) > _NAMED_MAX)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Annotated
 
 import typer
@@ -45,19 +45,21 @@ def run(
         raise InvalidError("A schedule needs --to and --every.", f"Write: {example}")
     deletions = None
     with Cluster.connect(dir) as cluster:
+        plan = known = cluster.backups().metadata_schedule()
         if every:
             if keep is None:
-                known = cluster.backups().metadata_schedule()
                 keep = max(_KEEP, known.keep if known else 0)
             deletions = cluster.backups().schedule_metadata(
                 to, every, keep, key_file=key_file, no_encryption=no_encryption
             )
-        plan = cluster.backups().metadata_schedule()
+            plan = cluster.backups().metadata_schedule()
+    before, after = (each and replace(each, backed_up_at_ms=0) for each in (known, plan))
     if deletions:
         Output(json).warn(f"Warning: {deletions.warning}")
     Output(json).result(
         {
             "schedule": plan and asdict(plan),
+            "changed": before != after,
             **({"deletions": asdict(deletions)} if deletions else {}),
         },
         f"The metadata is backed up every {format_duration(plan.every_seconds)} {plan_text(plan)}."

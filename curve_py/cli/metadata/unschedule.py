@@ -13,5 +13,8 @@ def run(
 ) -> None:
     """Remove the schedule of metadata backups. The backups stay."""
     with Cluster.connect(dir) as cluster:
+        changed = cluster.backups().metadata_schedule() is not None
         cluster.backups().unschedule_metadata()
-    Output(json).result({"schedule": None}, "The metadata has no schedule any more.")
+    Output(json).result(
+        {"schedule": None, "changed": changed}, "The metadata has no schedule any more."
+    )

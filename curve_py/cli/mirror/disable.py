@@ -6,10 +6,12 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.verb import NamesArgument, for_each
 from curve_py.client import Cluster
+from curve_py.errors import NotFoundError
 
 
 def run(
@@ -31,11 +33,19 @@ def run(
     """
 
     def disable(name: str) -> None:
-        with Cluster.connect(dir) as cluster:
-            cluster.mirrors().disable(name, volumes or (), force=force)
-        what = (
-            f"no longer copies {', '.join(volumes)}" if volumes else "is disabled in this cluster"
-        )
-        Output(json).result({"name": name, "volumes": volumes or []}, f"Mirror '{name}' {what}.")
+        fields = {"name": name, "volumes": volumes or []}
+        with Cluster.connect(dir) as cluster, repeat.unless_gone(Output(json), fields):
+            leaving = volumes or []
+            if leaving and repeat.if_needed():
+                members = {each.name for each in cluster.mirrors().get(name).volumes}
+                if not (leaving := [each for each in leaving if each in members]):
+                    raise NotFoundError(f"Mirror '{name}' has no such volume.")
+            cluster.mirrors().disable(name, leaving, force=force)
+            what = (
+                f"no longer copies {', '.join(leaving)}"
+                if leaving
+                else "is disabled in this cluster"
+            )
+            Output(json).result({**fields, "changed": True}, f"Mirror '{name}' {what}.")
 
     for_each(names, disable, as_json=json)

@@ -10,6 +10,7 @@ from curve_py.cli.mirror.fields import (
     KeyOption,
     RateOption,
     report,
+    settings_of,
     trouble_lines,
 )
 from curve_py.cli.options import DirOption, JsonOption
@@ -49,9 +50,12 @@ def run(
     command to add volumes, or to change the interval, the rate or the credentials.
     """
     with Cluster.connect(dir) as cluster:
+        known = name or cluster.volumes().get(volumes[0]).mirror
+        before = settings_of(cluster, known) if known else None
         mirror = cluster.mirrors().enable(
             volumes, to, name=name, every=every, key_file=key_file, rate=rate, replace=replace
         )
+        changed = settings_of(cluster, mirror.name) != before
     names = ", ".join(each.name for each in mirror.volumes)
     how = "encrypted" if mirror.encrypted else "not encrypted"
     report(
@@ -60,4 +64,5 @@ def run(
         f"Mirror '{mirror.name}' copies {names} every {format_duration(mirror.every_seconds)} "
         f"through {mirror.url}, {how}.",
         *trouble_lines(mirror),
+        changed=changed,
     )

@@ -12,10 +12,12 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
-from curve_py.client import MirrorInfo
+from curve_py.client import Cluster, MirrorInfo
 from curve_py.durations import format_duration
+from curve_py.proto import mirror_pb2
 from curve_py.records.mirrors import OnMirror
 
 MirrorArgument = Annotated[str, typer.Argument(metavar="NAME", show_default=False)]
@@ -53,8 +55,8 @@ def former_lines(mirror: MirrorInfo) -> list[str]:
     return [f"No longer in the mirror: {', '.join(mirror.former)}."] if mirror.former else []
 
 
-def report(output: Output, mirror: MirrorInfo, *sentences: str) -> None:
-    output.result({"mirror": asdict(mirror)}, *sentences)
+def report(output: Output, mirror: MirrorInfo, *sentences: str, **more: object) -> None:
+    output.result({"mirror": asdict(mirror), **more}, *sentences)
 
 
 @contextlib.contextmanager
@@ -71,3 +73,13 @@ def following(output: Output) -> Iterator[OnMirror]:
                 output.note(mirror.problem)
 
         yield update
+
+
+def settings_of(cluster: Cluster, name: str) -> object:
+    """All that `enable` and `follow` set, except credentials. None: there is no such mirror."""
+    request = mirror_pb2.MirrorRequest(name=name)
+    found = repeat.look_up(lambda: cluster.client.call("GetMirror", request))
+    if found is None:
+        return None
+    members = {each.name for each in found.members} if found.role == "primary" else None
+    return found.target, found.every_seconds if members else 0, found.pool, members

@@ -10,6 +10,7 @@ import typer
 from curve_py.cli.mirror.fields import (
     KeyOption,
     RateOption,
+    settings_of,
     trouble_lines,
 )
 from curve_py.cli.options import DirOption, JsonOption
@@ -48,12 +49,14 @@ def run(
         names = [name]
         if every_mirror:
             names = sorted(set(calls.offered(url)) - {each.name for each in calls.list()})
+        before = [settings_of(cluster, each) for each in names]
         mirrors = [
             calls.follow(each, url, pool=pool, key_file=key_file, rate=rate, replace=replace)
             for each in names
         ]
+        changed = [settings_of(cluster, each) for each in names] != before
     lines = [] if mirrors else ["The repository has no mirror that this cluster lacks."]
     for each in mirrors:
         lines.append(f"This cluster is the {each.role} of mirror '{each.name}'.")
         lines += trouble_lines(each)
-    Output(json).result({"mirrors": [asdict(each) for each in mirrors]}, *lines)
+    Output(json).result({"mirrors": [asdict(each) for each in mirrors], "changed": changed}, *lines)

@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 from dataclasses import asdict
+from functools import partial
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.policy import fields
+from curve_py.cli.traits import places, sizes
 from curve_py.cli.verb import sharing
-from curve_py.client import Cluster
+from curve_py.client import Cluster, PolicyInfo
+from curve_py.client.policies.options import PolicyOptions, request_of
+from curve_py.durations import format_duration
 
 
 @sharing(fields.settings)
@@ -24,8 +29,46 @@ def run(
 
     Example: curve policy create nightly --namespace production --at 02:00 --backup-to offsite
     """
+    called = f"Policy '{name}'"
     with Cluster.connect(dir) as cluster:
-        policy = cluster.policies().create(name, **ctx.obj)
+        policy, changed = repeat.create(
+            called,
+            partial(cluster.policies().create, name, **ctx.obj),
+            partial(cluster.policies().get, name),
+            partial(_traits, cluster, ctx.obj),
+            remedy="See: curve policy update",
+        )
     if policy.deletions:
         Output(json).warn(f"Warning: {policy.deletions.warning}")
-    Output(json).result({"policy": asdict(policy)}, *fields.policy_lines(policy))
+    repeat.report(
+        Output(json), called, changed, {"policy": asdict(policy)}, *fields.policy_lines(policy)
+    )
+
+
+def _traits(cluster: Cluster, options: PolicyOptions, found: PolicyInfo) -> repeat.Traits:
+    from curve_py.backup.keys import read_key
+
+    request = request_of(found.name, options, exists=False)
+    wanted = {field.name: value for field, value in request.ListFields()}
+    plan, key = found.backup, read_key(options.get("key_file"))
+
+    def durations(present: int, field: str) -> tuple[object, object]:
+        asked = format_duration(wanted[field]) if field in wanted else None
+        return format_duration(present), asked
+
+    selection = {
+        part: (set(getattr(found, part)), set(getattr(request.selector, part)))
+        for part in ("pools", "namespaces", "labels")
+    }
+    return {
+        **(selection if "selector" in wanted else {}),
+        "cron line": (found.cron, wanted.get("cron")),
+        "interval": durations(found.every_seconds, "every_seconds"),
+        "time zone": (found.time_zone, wanted.get("time_zone")),
+        "snapshots to keep": (found.keep, wanted.get("keep")),
+        "repository": places(cluster, plan.url if plan else "", options.get("backup_to")),
+        "backups to keep": (plan and plan.keep, wanted.get("keep_backups")),
+        "rate": sizes(plan.bytes_per_second if plan else 0, wanted.get("bytes_per_second")),
+        "verification": durations(found.verify_every_seconds, "verify_every_seconds"),
+        "key": (plan and plan.recipient, key and key.recipient),
+    }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from curve_py.cli import repeat
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.verb import NamesArgument, for_each
@@ -16,10 +17,11 @@ def run(
     """Delete a policy. Its snapshots and backups stay until you delete them."""
 
     def delete(name: str) -> None:
-        with Cluster.connect(dir) as cluster:
+        with Cluster.connect(dir) as cluster, repeat.unless_gone(Output(json), {"deleted": name}):
             cluster.policies().delete(name)
-        Output(json).result(
-            {"deleted": name}, f"Policy '{name}' is deleted. Its snapshots and backups stay."
-        )
+            Output(json).result(
+                {"deleted": name, "changed": True},
+                f"Policy '{name}' is deleted. Its snapshots and backups stay.",
+            )
 
     for_each(names, delete, as_json=json)

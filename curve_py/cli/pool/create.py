@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from dataclasses import asdict
 from enum import StrEnum
+from functools import partial
 from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.pool.settings import (
@@ -18,7 +20,10 @@ from curve_py.cli.pool.settings import (
     TrashTimeOption,
     settings_sentences,
 )
-from curve_py.client import Cluster
+from curve_py.cli.traits import sizes
+from curve_py.client import Cluster, PoolInfo
+from curve_py.durations import format_duration
+from curve_py.rules.pool_settings import pool_settings
 
 
 class DomainChoice(StrEnum):
@@ -62,8 +67,35 @@ def run(
 ) -> None:
     """Create a pool on the chunkservers that are up. Start them all first."""
     domain = "" if failure_domain is DomainChoice.WIDEST else str(failure_domain)
+    called = f"Pool '{name}'"
+
+    def find() -> PoolInfo | None:
+        return next((each for each in cluster.pools() if each.name == name), None)
+
+    def traits(found: PoolInfo) -> repeat.Traits:
+        wanted = pool_settings(disk_class, quota, overcommit, trash_time)
+        has_grown = found.auto_grow and auto_grow and found.copyset_count > (copysets or 0)
+        return {
+            "replicas": (found.replica_count, repeat.given("replicas", replicas)),
+            "copysets": (found.copyset_count, None if has_grown else copysets),
+            "growing by itself": (found.auto_grow, auto_grow),
+            "failure domain": (found.failure_domain, domain or None),
+            "disk class": (found.disk_class, repeat.given("disk_class", wanted.disk_class)),
+            "quota": sizes(found.quota_bytes, repeat.given("quota", wanted.quota_bytes)),
+            "overcommit in percent": (
+                found.overcommit_percent,
+                repeat.given("overcommit", wanted.overcommit_percent),
+            ),
+            "trash time": (
+                format_duration(found.trash_seconds),
+                repeat.given("trash_time", format_duration(wanted.trash_seconds)),
+            ),
+            "locality": (found.locality, locality),
+        }
+
     with Cluster.connect(dir) as cluster:
-        pool = cluster.create_pool(
+        make = partial(
+            cluster.create_pool,
             name,
             replica_count=replicas,
             copyset_count=copysets,
@@ -76,7 +108,11 @@ def run(
             locality=locality,
             accept_risk=accept_risk,
         )
-    Output(json).result(
+        pool, changed = repeat.create(called, make, find, traits, remedy="See: curve pool update")
+    repeat.report(
+        Output(json),
+        called,
+        changed,
         {"pool": asdict(pool)},
         f"Pool '{pool.name}' has {pool.copyset_count} copysets of {pool.replica_count} replicas "
         f"on {len(pool.store_ids)} chunkservers.",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from curve_py.cli import repeat
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.verb import NamesArgument, for_each
@@ -16,8 +17,8 @@ def run(
     """Delete a pool that has no volumes, snapshots or trash."""
 
     def delete(name: str) -> None:
-        with Cluster.connect(dir) as cluster:
+        with Cluster.connect(dir) as cluster, repeat.unless_gone(Output(json), {"deleted": name}):
             cluster.delete_pool(name)
-        Output(json).result({"deleted": name}, f"Pool '{name}' is deleted.")
+            Output(json).result({"deleted": name, "changed": True}, f"Pool '{name}' is deleted.")
 
     for_each(names, delete, as_json=json)

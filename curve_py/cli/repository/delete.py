@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from curve_py.cli import repeat
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.verb import NamesArgument, for_each
@@ -16,11 +17,12 @@ def run(
     """Forget a name that is not in use, with its credentials and keys. The backups stay."""
 
     def delete(name: str) -> None:
-        with Cluster.connect(dir) as cluster:
+        with Cluster.connect(dir) as cluster, repeat.unless_gone(Output(json), {"deleted": name}):
             url = cluster.repositories().get(name).url
             cluster.repositories().delete(name)
-        Output(json).result(
-            {"deleted": name}, f"Repository '{name}' is deleted. Its backups stay in {url}."
-        )
+            Output(json).result(
+                {"deleted": name, "changed": True},
+                f"Repository '{name}' is deleted. Its backups stay in {url}.",
+            )
 
     for_each(names, delete, as_json=json)

@@ -23,7 +23,7 @@ StoredKeyOption = Annotated[
 CREDENTIALS_HELP = "Store your AWS credentials, or let each machine use its own."
 
 
-def report(output: Output, found: RepositoryInfo) -> None:
+def report(output: Output, found: RepositoryInfo, **more: object) -> None:
     how = f"encrypted for {found.recipient}" if found.recipient else "not encrypted"
     needs = ["the URL", *["the credentials"] * found.has_credentials]
     needs += ["the private key"] * bool(found.recipient)
@@ -35,4 +35,4 @@ def report(output: Output, found: RepositoryInfo) -> None:
         lines.append(f"The keys of pool '{found.pool}' can read and delete every backup in it.")
     if found.managed_by:
         lines.append(f"The {found.managed_by} declares it, and will undo this change.")
-    output.result({"repository": asdict(found)}, *lines)
+    output.result({"repository": asdict(found), **more}, *lines)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import ipaddress
 from collections.abc import Iterable
+from functools import partial
 from typing import Annotated
 
 import typer
@@ -10,6 +12,7 @@ import typer
 from curve_py import clock
 from curve_py.addresses import source_address
 from curve_py.chart import by_place
+from curve_py.cli import repeat
 from curve_py.cli.options import (
     DirOption,
     JsonOption,
@@ -19,10 +22,12 @@ from curve_py.cli.options import (
 )
 from curve_py.cli.output import Output
 from curve_py.cli.share.fields import NONE, access_line, mount_lines, share_fields, warning_lines
+from curve_py.cli.traits import stripe_traits, volume_traits
 from curve_py.cli.volume.size import rounding_lines, size_text
-from curve_py.client import Cluster, ShareList, Shares
+from curve_py.client import Cluster, ShareInfo, ShareList, Shares
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConfigError, UnavailableError
+from curve_py.lists import split_list
 from curve_py.local.processes import SHARE_SERVER
 from curve_py.local.share_server import LocalShareServer
 from curve_py.sizes import parse_sector_size, parse_size
@@ -72,11 +77,23 @@ def run(
         ("pool", pool, ""),
     ):
         words += [f"--{option}={value}"] * (value != default)
+
+    def traits(found: ShareInfo) -> repeat.Traits:
+        volume = cluster.volumes().get(name)
+        networks = {_network(each) for each in split_list(allow or ()) if each != NONE}
+        return {
+            **volume_traits(volume, size, pool),
+            **stripe_traits(volume, stripe_unit, stripe_count),
+            "address": (found.floating_address or NONE, address or None),
+            "networks": (set(found.allowed_networks), networks if allow else None),
+        }
+
     with Cluster.connect(dir) as cluster:
         shares = cluster.shares()
         listed = _find_servers(shares, ClusterDirectory(dir), words, output)
         own = [] if allow else _own_addresses(server.address for server in listed.servers_up)
-        shares.create(
+        make = partial(
+            shares.create,
             name,
             size_bytes,
             stripe_unit_bytes=stripe_unit_bytes,
@@ -85,6 +102,8 @@ def run(
             floating_address="" if address == NONE else address,
             allow=own + [network for network in allow or () if network != NONE],
         )
+        _, changed = repeat.create(f"Share '{name}'", make, partial(shares.get, name), traits)
+        own = own if changed else []
         share = shares.wait(name)
         # The route to a floating address is known only once a server has claimed it.
         if own and not set(more := _own_addresses([share.address])) <= set(own):
@@ -97,13 +116,21 @@ def run(
             f"curve share update {name} --allow NETWORK"
         )
     output.result(
-        {"share": share_fields(share)},
+        {"share": share_fields(share), "changed": changed},
         f"Share '{name}' of {size_text(share.size_bytes)} is served by {share.server}.",
         *rounding_lines(size, share.size_bytes),
         admitted,
         *mount_lines(share, len(listed.servers)),
         *warning_lines(share),
     )
+
+
+def _network(text: str) -> str:
+    """As the cluster stores it."""
+    try:
+        return str(ipaddress.ip_network(text, strict=False))
+    except ValueError:
+        return text
 
 
 def _find_servers(

@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.trash.words import (
@@ -37,16 +38,22 @@ def run(
     """
 
     def delete(name: str) -> None:
-        with Cluster.connect(dir) as cluster:
+        gone = {"deleted": name, "snapshots_kept": 0}
+        with Cluster.connect(dir) as cluster, repeat.unless_gone(Output(json), gone):
             share = cluster.shares().get(name)
             confirm_deletion(Output(json), name, share.labels, yes=yes)
             kept = cluster.volumes().get(name).snapshot_count
             expires_at_ms = cluster.shares().delete(name, force=force, skip_trash=skip_trash)
-        Output(json).result(
-            {"deleted": name, "snapshots_kept": kept, **trash_fields(expires_at_ms)},
-            trashed_sentence("Share", name, share.volume_id, expires_at_ms)
-            if expires_at_ms
-            else deleted_sentence("Share", name, kept),
-        )
+            Output(json).result(
+                {
+                    "deleted": name,
+                    "snapshots_kept": kept,
+                    **trash_fields(expires_at_ms),
+                    "changed": True,
+                },
+                trashed_sentence("Share", name, share.volume_id, expires_at_ms)
+                if expires_at_ms
+                else deleted_sentence("Share", name, kept),
+            )
 
     for_each(names, delete, as_json=json)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from dataclasses import replace
 from typing import Annotated
 
 import typer
@@ -10,7 +12,7 @@ from curve_py.cli.backup.options import EncryptOption, NoEncryptionOption
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import schedule_fields, schedule_text
-from curve_py.client import Cluster
+from curve_py.client import Cluster, ScheduleInfo
 
 
 def run(
@@ -51,6 +53,7 @@ def run(
     created.
     """
     with Cluster.connect(dir) as cluster:
+        before = cluster.snapshots().schedules(volume)
         schedules = cluster.snapshots().schedule(
             volume,
             every,
@@ -66,7 +69,23 @@ def run(
     for each in filter(None, (schedule.deletions for schedule in schedules)):
         Output(json).warn(f"Warning: {each.warning}")
     Output(json).result(
-        {"schedules": [schedule_fields(volume, each) for each in schedules]},
+        {
+            "schedules": [schedule_fields(volume, each) for each in schedules],
+            "changed": _settings(schedules) != _settings(before),
+        },
         f"Volume '{volume}' has these schedules:",
         *(f"  {schedule_text(each)}" for each in schedules),
     )
+
+
+def _settings(schedules: Iterable[ScheduleInfo]) -> set[object]:
+    """Without what changes by itself."""
+    return {
+        (
+            each.name,
+            each.every_seconds,
+            each.keep,
+            each.backup and replace(each.backup, backed_up_at_ms=0),
+        )
+        for each in schedules
+    }

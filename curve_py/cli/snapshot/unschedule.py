@@ -6,10 +6,12 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import schedule_fields
 from curve_py.client import Cluster
+from curve_py.lists import split_list
 
 
 def run(
@@ -22,15 +24,26 @@ def run(
     json: JsonOption = False,
 ) -> None:
     """Remove snapshot schedules of a volume. Their snapshots stay until you delete them."""
-    with Cluster.connect(dir) as cluster:
+    gone: dict[str, list[str]] = {"removed": [], "schedules": []}
+    with Cluster.connect(dir) as cluster, repeat.unless_gone(Output(json), gone):
         left = cluster.snapshots().schedules(volume)
         before = [each.name for each in left if not each.policy]
+        if names and repeat.if_needed():
+            names = before = [
+                name for name in split_list(names) if any(e.name == name for e in left)
+            ]
         if names or before:
             left = cluster.snapshots().unschedule(volume, names or before)
-    removed = [name for name in before if all(each.name != name for each in left)]
-    lines = [f"Schedule '{name}' of '{volume}' is removed; its snapshots stay." for name in removed]
-    Output(json).result(
-        {"removed": removed, "schedules": [schedule_fields(volume, each) for each in left]},
-        *lines or [f"Volume '{volume}' has no schedule to remove."],
-        *(f"Policy '{each.policy}' still selects it." for each in left if each.policy),
-    )
+        removed = [name for name in before if all(each.name != name for each in left)]
+        lines = [
+            f"Schedule '{name}' of '{volume}' is removed; its snapshots stay." for name in removed
+        ]
+        Output(json).result(
+            {
+                "removed": removed,
+                "schedules": [schedule_fields(volume, each) for each in left],
+                "changed": bool(removed),
+            },
+            *lines or [f"Volume '{volume}' has no schedule to remove."],
+            *(f"Policy '{each.policy}' still selects it." for each in left if each.policy),
+        )

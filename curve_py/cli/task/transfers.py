@@ -53,16 +53,17 @@ def wait_for(cluster: Cluster, task_id: int, output: Output) -> TransferInfo:
 
 
 def report_load(
-    cluster: Cluster, volume: VolumeInfo, output: Output, *remarks: str, wait: bool
+    cluster: Cluster, volume: VolumeInfo, output: Output, *remarks: str, wait: bool, changed: bool
 ) -> None:
     """Prints the result of a verb that has created a volume from a source."""
     if wait and volume.load_id:
         wait_for(cluster, volume.load_id, output)
         volume = cluster.volumes().get(volume.name)
     called = f"{'Share' if volume.is_share else 'Volume'} '{volume.name}'"
-    lines = [f"{called} of {format_size(volume.size_bytes)} is ready for use.", *remarks]
+    lines = [f"{called} of {format_size(volume.size_bytes)} is ready for use."]
+    lines += remarks if changed else ["It existed already. Nothing was changed."]
     if volume.load_id and (task := cluster.transfers().get(volume.load_id)).state != "done":
         lines.append(f"It needs its source until it is loaded: curve task wait {task.task_id}")
         if task.error:
             lines.append(f"It cannot be read at present. {task.error} {task.remedy}")
-    output.result({"volume": volume_fields(volume)}, *lines)
+    output.result({"volume": volume_fields(volume), "changed": changed}, *lines)

@@ -20,7 +20,7 @@ IdOption = Annotated[
 
 
 def chosen_volumes(
-    cluster: Cluster, names: Sequence[str], volume_ids: Sequence[int]
+    cluster: Cluster, names: Sequence[str], volume_ids: Sequence[int], *, may_be_gone: bool = False
 ) -> list[TrashedVolume]:
     """Looks only among those that the key may see. Raises CurveError."""
     if bool(names) == bool(volume_ids):
@@ -29,7 +29,7 @@ def chosen_volumes(
     given: Sequence[str | int] = names or volume_ids
     for wanted in dict.fromkeys(given):
         found = cluster.trash().find(wanted)
-        if not found:
+        if not (found or may_be_gone):
             called = f"'{wanted}'" if names else f"with the id {wanted}"
             raise NotFoundError(
                 f"There is no volume {called} in the trash.", "See: curve trash list"

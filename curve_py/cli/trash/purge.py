@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.trash.options import chosen_volumes
@@ -38,7 +39,9 @@ def run(
         if everything:
             chosen = list(cluster.trash().list(pool or ""))
         else:
-            chosen = chosen_volumes(cluster, names or (), volume_ids or ())
+            chosen = chosen_volumes(
+                cluster, names or (), volume_ids or (), may_be_gone=repeat.if_needed()
+            )
         what = f"'{chosen[0].name}'" if len(chosen) == 1 else f"{len(chosen)} volumes"
         output.confirm(f"Delete {what} for good?", yes=yes or not chosen)
         for volume in chosen:
@@ -53,4 +56,4 @@ def run(
     if kept:
         staying = "1 snapshot keeps" if kept == 1 else f"{kept} snapshots keep"
         lines.append(f"{staying} data and space of what was purged. See: curve snapshot list")
-    output.result({"purged": len(purged), "snapshots_kept": kept}, *lines)
+    output.result({"purged": len(purged), "snapshots_kept": kept, "changed": bool(purged)}, *lines)

@@ -6,11 +6,13 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.trash.options import IdOption, NameArgument, chosen_volume
 from curve_py.cli.volume.fields import volume_fields
-from curve_py.client import Cluster
+from curve_py.client import Cluster, VolumeInfo
+from curve_py.errors import NotFoundError
 
 
 def run(
@@ -24,7 +26,21 @@ def run(
 ) -> None:
     """Bring a deleted volume back, with its data, id and UUID."""
     with Cluster.connect(dir) as cluster:
-        chosen = chosen_volume(cluster, name, volume_id)
-        volume = cluster.trash().restore(chosen.volume_id, new_name=new_name)
-    kind = "Share" if volume.is_share else "Volume"
-    Output(json).result({"volume": volume_fields(volume)}, f"{kind} '{volume.name}' is restored.")
+        try:
+            chosen = chosen_volume(cluster, name, volume_id)
+            volume, changed = cluster.trash().restore(chosen.volume_id, new_name=new_name), True
+        except NotFoundError:
+            back = _restored(cluster, new_name or name, volume_id) if repeat.if_needed() else None
+            if back is None:
+                raise
+            volume, changed = back, False
+    called = f"{'Share' if volume.is_share else 'Volume'} '{volume.name}'"
+    fields = {"volume": volume_fields(volume)}
+    repeat.report(Output(json), called, changed, fields, f"{called} is restored.")
+
+
+def _restored(cluster: Cluster, name: str | None, volume_id: int | None) -> VolumeInfo | None:
+    found = repeat.look_up(
+        lambda: [cluster.volumes().get(name)] if name else cluster.volumes().list()
+    )
+    return next((each for each in found or () if volume_id in (None, each.volume_id)), None)

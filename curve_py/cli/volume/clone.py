@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.backup.options import LargerSizeOption
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.traits import source_traits, volume_traits
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.cli.volume.left_behind import inheritance_lines
 from curve_py.cli.volume.size import rounding_lines, size_text
-from curve_py.client import Cluster
+from curve_py.client import Cluster, VolumeInfo
 
 
 def run(
@@ -29,10 +32,24 @@ def run(
 
     The clone is writable at once, and keeps its data when the source is deleted.
     """
+    output, called = Output(json), f"Volume '{name}'"
+
+    def traits(found: VolumeInfo) -> repeat.Traits:
+        origin: repeat.Traits = {"source": (found.source, source)}
+        if not found.source:  # a clone in another pool is loaded
+            origin = source_traits(
+                cluster, found, source, lambda task: {"source": (task.url, source)}, output
+            )
+        return {**origin, **volume_traits(found, size, pool)}
+
     with Cluster.connect(dir) as cluster:
-        volume = cluster.volumes().clone(source, name, size=size, pool=pool)
-        inherited = inheritance_lines(cluster, source, volume)
-    Output(json).result(
+        make = partial(cluster.volumes().clone, source, name, size=size, pool=pool)
+        volume, changed = repeat.create(called, make, partial(cluster.volumes().get, name), traits)
+        inherited = inheritance_lines(cluster, source, volume) if changed else []
+    repeat.report(
+        output,
+        called,
+        changed,
         {"volume": volume_fields(volume)},
         f"{'Share' if volume.is_share else 'Volume'} '{volume.name}' of "
         f"{size_text(volume.size_bytes)} is cloned from '{source}'.",

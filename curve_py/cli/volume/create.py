@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.options import (
     DirOption,
     JsonOption,
@@ -15,10 +17,11 @@ from curve_py.cli.options import (
     StripeUnitOption,
 )
 from curve_py.cli.output import Output
+from curve_py.cli.traits import stripe_traits, volume_traits
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.cli.volume.size import HEADER_LINE, rounding_lines, size_text
-from curve_py.client import Cluster
-from curve_py.luks.header import HEADER_BYTES
+from curve_py.client import Cluster, VolumeInfo
+from curve_py.luks.header import HEADER_BYTES, LABEL
 from curve_py.rules.labels import parse_labels
 from curve_py.sizes import parse_size
 
@@ -50,18 +53,34 @@ def run(
 ) -> None:
     """Create a thin volume."""
     header_bytes = HEADER_BYTES if encrypted else 0
+    called, labels = f"Volume '{name}'", parse_labels(label or ())
+
+    def traits(found: VolumeInfo) -> repeat.Traits:
+        return {
+            "being a share": (found.is_share, False),
+            **volume_traits(found, size, pool, sector_size, header_bytes),
+            **stripe_traits(found, stripe_unit, stripe_count),
+            "encryption": (LABEL in found.labels, encrypted or None),
+            **{f"label {key}": (found.labels.get(key), value) for key, value in labels.items()},
+        }
+
     with Cluster.connect(dir) as cluster:
-        volume = cluster.volumes().create(
+        make = partial(
+            cluster.volumes().create,
             name,
             size,
             stripe_unit_bytes=parse_size(stripe_unit),
             stripe_count=stripe_count,
             pool=pool,
-            labels=parse_labels(label or ()),
+            labels=labels,
             encrypted=encrypted,
             sector_size=sector_size,
         )
-    Output(json).result(
+        volume, changed = repeat.create(called, make, partial(cluster.volumes().get, name), traits)
+    repeat.report(
+        Output(json),
+        called,
+        changed,
         {"volume": volume_fields(volume)},
         f"Volume '{volume.name}' of {size_text(volume.size_bytes)} is made.",
         *[HEADER_LINE] * encrypted,

@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.trash.words import (
@@ -37,17 +38,23 @@ def run(
     """
 
     def delete(name: str) -> None:
+        gone = {"deleted": name, "snapshots_kept": 0}
         Exports(ClusterDirectory(dir)).release(name)
-        with Cluster.connect(dir) as cluster:
+        with Cluster.connect(dir) as cluster, repeat.unless_gone(Output(json), gone):
             volume = cluster.volumes().get(name)
             confirm_deletion(Output(json), name, volume.labels, yes=yes)
             kept = volume.snapshot_count
             expires_at_ms = cluster.volumes().delete(name, force=force, skip_trash=skip_trash)
-        Output(json).result(
-            {"deleted": name, "snapshots_kept": kept, **trash_fields(expires_at_ms)},
-            trashed_sentence("Volume", name, volume.volume_id, expires_at_ms)
-            if expires_at_ms
-            else deleted_sentence("Volume", name, kept),
-        )
+            Output(json).result(
+                {
+                    "deleted": name,
+                    "snapshots_kept": kept,
+                    **trash_fields(expires_at_ms),
+                    "changed": True,
+                },
+                trashed_sentence("Volume", name, volume.volume_id, expires_at_ms)
+                if expires_at_ms
+                else deleted_sentence("Volume", name, kept),
+            )
 
     for_each(names, delete, as_json=json)

@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.volume import encryption
@@ -35,12 +36,19 @@ def run(
     json: JsonOption = False,
 ) -> None:
     """Remove a volume's block device from this machine."""
-    if attachment:
-        _end(dir, name, attachment, force)
-        Output(json).result({"detached": name}, f"Attachment {attachment} of '{name}' has ended.")
-        return
-    directory = ClusterDirectory(dir)
+    output, directory, fields = Output(json), ClusterDirectory(dir), {"detached": name}
     directory.load()
+    with repeat.unless_gone(output, fields):
+        if attachment:
+            _end(dir, name, attachment, force)
+            sentence = f"Attachment {attachment} of '{name}' has ended."
+        else:
+            _detach(directory, name, force)
+            sentence = f"Volume '{name}' is detached."
+        output.result({**fields, "changed": True}, sentence)
+
+
+def _detach(directory: ClusterDirectory, name: str, force: bool) -> None:
     local = LocalAgent(directory)
     uuid = encryption.uuid_to_close(directory, name)
     found = not force and encryption.close(uuid, force=False)
@@ -56,7 +64,6 @@ def run(
             "`curve volume attachments` names who has it; what nobody uses any more is ended by: "
             f"curve volume detach {name} --attachment ID",
         )
-    Output(json).result({"detached": name}, f"Volume '{name}' is detached.")
 
 
 def _end(directory: Path | None, name: str, attachment: int, force: bool) -> None:

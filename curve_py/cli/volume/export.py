@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import contextlib
 import shlex
 import signal
 import time
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.chunkserver.names import check_attachable
 from curve_py.cli.nvme_options import (
     AllowHostOption,
@@ -33,6 +36,7 @@ from curve_py.cli.volume.guest_settings import libvirt_elements, qemu_options
 from curve_py.client import AttachMode
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import (
+    CurveError,
     InvalidError,
     NotFoundError,
     UnavailableError,
@@ -124,8 +128,14 @@ def run(
     if vhost_user:
         path = parse_socket_path(vhost_user)
         wanted = VhostUserRecord(name, path, str(mode), socket_owner, metrics)
+        before = []
+        with contextlib.suppress(CurveError):  # another export's trouble must not stop this one
+            before = exports.list()
         started = exports.start(wanted, steal=steal, raw=raw, migrate=migrate, persist=persist)
-        _print_vhost_user(output, started, path)
+        changed = not any(
+            (e.address, e.pid) == (started.export.address, started.export.pid) for e in before
+        )
+        _print_vhost_user(output, started, path, changed)
         if foreground:
             _stay(exports, started.export, output)
         return
@@ -133,7 +143,8 @@ def run(
     access = access_of(allow_host, any_host, host_key, controller_key)
     options = _options_of(access, host_key, controller_key, raw)
     check_attachable(directory, name)
-    export, fenced = exports.add(
+    make = partial(
+        exports.add,
         name,
         address,
         str(mode),
@@ -145,13 +156,34 @@ def run(
         options=options,
         migrate=migrate,
     )
+
+    def find() -> tuple[Export, list[str]] | None:
+        own = (e for e in exports.list() if e.volume == name and not e.fenced)
+        return next(((each, []) for each in own if _is_at(each, address)), None)
+
+    def traits(found: tuple[Export, list[str]]) -> repeat.Traits:
+        return {
+            "protocol": ("NVMe/TCP" if found[0].nqn else "NBD", "NVMe/TCP" if nvme else "NBD"),
+            "mode": (found[0].mode, str(mode)),
+            "options": (found[0].options, options),
+        }
+
+    (export, fenced), changed = repeat.create(
+        f"The export of '{name}'", make, find, traits, remedy="See: curve volume unexport"
+    )
     output.result(
-        {"export": export_fields(export), "fenced": fenced},
+        {"export": export_fields(export), "fenced": fenced, "changed": changed},
         *_summary(export, fenced),
         *_how_to_connect(export, bool(host_key), bool(controller_key)),
     )
     if foreground:
         _stay(exports, export, output)
+
+
+def _is_at(export: Export, address: str) -> bool:
+    """Port 0 stands for any."""
+    host, _, port = address.rpartition(":")
+    return export.address == address or (port == "0" and export.address.startswith(f"{host}:"))
 
 
 def _summary(export: Export, fenced: list[str]) -> list[str]:
@@ -161,7 +193,7 @@ def _summary(export: Export, fenced: list[str]) -> list[str]:
     ]
 
 
-def _print_vhost_user(output: Output, started: Started, path: str) -> None:
+def _print_vhost_user(output: Output, started: Started, path: str, changed: bool) -> None:
     qemu, libvirt = qemu_options(path), libvirt_elements(path)
     output.result(
         {
@@ -170,6 +202,7 @@ def _print_vhost_user(output: Output, started: Started, path: str) -> None:
             "unit": started.unit,
             "qemu": shlex.split(" ".join(qemu)),
             "libvirt": "\n".join(libvirt),
+            "changed": changed,
         },
         *_summary(started.export, started.fenced),
         f"systemd keeps it running as {started.unit}."

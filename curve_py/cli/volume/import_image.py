@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import os
+from functools import partial
 from typing import Annotated
+from urllib.parse import unquote, urlsplit
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.backup.options import (
     LargerSizeOption,
     RateOption,
@@ -14,9 +18,12 @@ from curve_py.cli.backup.options import (
 from curve_py.cli.options import DirOption, JsonOption, PoolOption, SectorSizeOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import following, report_load
-from curve_py.client import Cluster
+from curve_py.cli.traits import source_traits, volume_traits
+from curve_py.client import Cluster, VolumeInfo
 from curve_py.jobs.allocator import keep_buffers
+from curve_py.proto.transfer_pb2 import Transfer
 from curve_py.sources.formats import FORMAT_WORDS
+from curve_py.user_files import expand_home
 
 
 def run(
@@ -48,9 +55,15 @@ def run(
     """
     keep_buffers()
     output, choices = Output(json), list[str]()
+
+    def traits(found: VolumeInfo) -> repeat.Traits:
+        origin = source_traits(cluster, found, source, partial(_image_traits, source), output)
+        return {**origin, **volume_traits(found, size, pool, sector_size)}
+
     with Cluster.connect(dir) as cluster:
         with following(output) as progress:
-            volume = cluster.volumes().import_image(
+            make = partial(
+                cluster.volumes().import_image,
                 name,
                 source,
                 image_format=image_format,
@@ -62,4 +75,27 @@ def run(
                 sector_size=sector_size,
                 explain=choices.append,
             )
-        report_load(cluster, volume, output, *choices, wait=wait)
+            volume, changed = repeat.create(
+                f"Volume '{name}'",
+                make,
+                partial(cluster.volumes().get, name),
+                traits,
+                is_unfinished=lambda found: found.load_id,
+            )
+        report_load(cluster, volume, output, *choices, wait=wait, changed=changed)
+
+
+def _image_traits(source: str, task: Transfer) -> repeat.Traits:
+    return {"source": (_bare(task.url), _bare(source))}
+
+
+def _bare(source: str) -> str:
+    """Without a URL's query and credentials, which expire and which the cluster does not show."""
+    if "://" not in source:
+        return os.path.abspath(expand_home(source))
+    try:
+        url = urlsplit(source)
+    except ValueError:
+        return source.partition("?")[0]
+    host = "" if url.scheme == "file" else f"{url.scheme}://{url.netloc.rpartition('@')[2].lower()}"
+    return host + unquote(url.path)

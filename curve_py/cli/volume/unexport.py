@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import AttachMode
@@ -13,6 +14,7 @@ from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError
 from curve_py.export_control.exports import (
     VHOST_USER_PREFIX,
+    Export,
     export_fields,
     parse_nbd_address,
     parse_nvme_address,
@@ -41,15 +43,23 @@ def run(
         address = _parse_address(exports, address)
     else:
         _check_not_migrating(exports, name)
-    removed, cut_off = exports.remove(name, address, force=force)
+    with repeat.unless_gone(Output(json), {"removed": [], "requests_cut_off": 0}):
+        _report(Output(json), name, *exports.remove(name, address, force=force))
+
+
+def _report(output: Output, name: str, removed: list[Export], cut_off: int) -> None:
     lines = [f"Volume '{name}' is not exported at {export.address} any more." for export in removed]
     if cut_off:
         lines.append(
             f"{cut_off} requests did not end within 5 s and were answered with an error: "
             "see `curve status` for chunkservers that are down."
         )
-    Output(json).result(
-        {"removed": [export_fields(export) for export in removed], "requests_cut_off": cut_off},
+    output.result(
+        {
+            "removed": [export_fields(export) for export in removed],
+            "requests_cut_off": cut_off,
+            "changed": True,
+        },
         *lines,
     )
 

@@ -37,7 +37,7 @@ def report_of(message: pb.TransferReport) -> Report:
 
 def transfer_message(workers: Workers, transfer: Transfer) -> pb.Transfer:
     state, worker, progress = workers.view(transfer)
-    is_backup = transfer.kind is TransferKind.BACKUP
+    is_backup, content = transfer.kind is TransferKind.BACKUP, transfer.content
     return pb.Transfer(
         id=transfer.transfer_id,
         kind=transfer.kind,
@@ -49,6 +49,7 @@ def transfer_message(workers: Workers, transfer: Transfer) -> pb.Transfer:
         started_at_ms=transfer.started_at_ms,
         ended_at_ms=transfer.ended_at_ms,
         worker=worker,
+        restores=content.version if content and content.format == "backup" else "",
         **{name: value for name, value in asdict(progress).items() if name not in _UNSHOWN},
     )
 

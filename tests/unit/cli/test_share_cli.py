@@ -33,6 +33,19 @@ async def test_without_a_share_server(shell, monkeypatch):
     assert (finding["code"], finding["subject"]) == ("share_not_served", "data")
 
 
+async def test_a_script_runs_twice(shell):
+    await shell.start_server(1)
+    for line in ("create data 1GiB --allow 10.0.0.1", "create own 1GiB", "delete own"):
+        for changed in (True, False):
+            assert (await shell.json(f"share {line} --if-needed"))["changed"] is changed
+    said = await shell.run("share create data 1GiB --allow none --if-needed", 1)
+    assert "networks: 10.0.0.1/32, not none" in said
+    assert "being a share: yes" in await shell.run("volume create data 1GiB --if-needed", 1)
+    await shell.run("volume delete data --if-needed", 1)
+    await shell.run("volume create plain 1GiB")
+    await shell.run("share create plain 1GiB --if-needed", 1)
+
+
 async def test_create_says_who_may_mount_and_how(shell):
     await shell.start_server(1)
     said = await shell.run("share create data 1GiB")
@@ -117,7 +130,7 @@ async def test_a_share_that_kubernetes_uses(shell):
     assert await shell.json("share unpublish data") == {"unpublished": "data", "nodes": ["k2"]}
     assert "--force" in await shell.run("share delete data", 1)
     said = await shell.json("share delete data --force")
-    assert said == {"deleted": "data", "snapshots_kept": 0}
+    assert said == {"deleted": "data", "snapshots_kept": 0, "changed": True}
 
 
 async def test_findings(shell):
