@@ -83,6 +83,7 @@ def test_a_set_up_and_its_removal(script, tmp_path):
     )
     assert script.run("volume create db 10MB", 1)["error"]["kind"] == "exists"
     assert not script.run("volume create db 10MB --if-needed")["changed"]
+    assert not script.run("backup restore db back --from safe --if-needed")["changed"]
     assert not script.run("pool create fast --if-needed")["changed"]
     assert script.run("snapshot schedule web --every 7d --keep 3")["changed"]
     assert script.run("mirror enable image --rate 1MiB/s")["changed"]

@@ -90,6 +90,7 @@ def run(
         )
     keep_buffers()
     output, url = Output(json), repository_url(url, dir)
+    asked = backup
     if backup and "@" not in backup:
         backup = _newest(output, backup, url, dir)
     if key_file:
@@ -102,7 +103,7 @@ def run(
                 f"Volume '{name}'",
                 partial(restore, size=size, pool=pool, rate=rate),
                 partial(cluster.volumes().get, name),
-                partial(restore_traits, cluster, backup, url, size, pool, output),
+                partial(restore_traits, cluster, asked, url, size, pool, output),
                 is_unfinished=lambda found: found.load_id,
             )
             remarks = inheritance.sentence("restore"), _labels_line(volume)

@@ -15,7 +15,14 @@ from doctools.markdown import code, described, prose, table
 
 # The page explains these options once, because nearly every command has them.
 # The value is part of the key: `curve up` and `curve bench run` reuse two of the names.
-_COMMON = ("--dir D", "--metaservers HOST:PORT,...", "--secret FILE", "--json", "--wide")
+_COMMON = (
+    "--dir D",
+    "--metaservers HOST:PORT,...",
+    "--secret FILE",
+    "--json",
+    "--wide",
+    "--if-needed",
+)
 _YES = "--yes|-y"  # The page explains it too, but a synopsis shows it.
 
 
