@@ -26,10 +26,13 @@ VERBS = frozenset(
         "policy": ("create", "delete"),
         "pool": ("create", "delete"),
         "repository": ("create", "delete"),
-        "share": ("create", "delete"),
+        "share": ("create", "delete", "unpublish"),
         "snapshot": ("create", "delete", "schedule", "unschedule"),
         "trash": ("restore", "purge"),
-        "volume": ("create", "clone", "import", "delete", "export", "unexport", "detach"),
+        "volume": (
+            *("create", "clone", "import", "delete", "detach"),
+            *("export", "unexport", "publish", "unpublish"),
+        ),
     }.items()
     for verb in verbs
 )

@@ -141,6 +141,8 @@ def test_names_that_were_used_before(script):
     script.differs("snapshot create a@s", "the id of volume 'a'")
     script.fails("trash restore a", "exists")
     script.fails("trash restore never", "not_found")
+    script.twice("volume publish a --node n1")
+    script.twice("volume unpublish a --node n1")
     script.twice(f"pool create empty {POOL}")
     script.twice("pool delete empty")
 

@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
@@ -27,11 +28,12 @@ def run(
 
     Kubernetes normally does this. Use it for a node that Kubernetes has forgotten.
     """
-    with Cluster.connect(dir) as cluster:
+    gone = {"unpublished": name, "nodes": []}
+    with Cluster.connect(dir) as cluster, repeat.unless_gone(Output(json), gone):
         nodes = cluster.shares().unpublish(name, node, force=force)
-    if not nodes:
-        raise not_published("share", name, node)
-    Output(json).result(
-        {"unpublished": name, "nodes": nodes},
-        f"Share '{name}' is not published to {', '.join(nodes)} any more.",
-    )
+        if not nodes:
+            raise not_published("share", name, node)
+        Output(json).result(
+            {"unpublished": name, "nodes": nodes, "changed": True},
+            f"Share '{name}' is not published to {', '.join(nodes)} any more.",
+        )

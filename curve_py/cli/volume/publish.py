@@ -27,8 +27,10 @@ def run(
     """Permit a node to attach a volume with the node's own key."""
     mode = attach_mode(name, read_only, shared)
     with Cluster.connect(dir) as cluster:
-        calls.run(cluster.client, publishing.publish(name, node, mode))
+        before = cluster.volumes().get(name).publications
+        after = calls.run(cluster.client, publishing.publish(name, node, mode)).publications
+    changed = [each for each in after if each.node_id == node and each not in before]
     Output(json).result(
-        {"published": name, "node": node, "mode": mode.value},
+        {"published": name, "node": node, "mode": mode.value, "changed": bool(changed)},
         f"Volume '{name}' is published to {node}, {mode.value}.",
     )

@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
@@ -28,9 +29,10 @@ def run(
 
     Kubernetes normally does this. Use it for a node that Kubernetes has forgotten.
     """
-    with Cluster.connect(dir) as cluster:
+    gone = {"unpublished": name, "nodes": []}
+    with Cluster.connect(dir) as cluster, repeat.unless_gone(Output(json), gone):
         nodes = calls.run(cluster.client, publishing.unpublish(name, node, force))
-    Output(json).result(
-        {"unpublished": name, "nodes": nodes},
-        f"Volume '{name}' is not published to {', '.join(nodes)} any more.",
-    )
+        Output(json).result(
+            {"unpublished": name, "nodes": nodes, "changed": True},
+            f"Volume '{name}' is not published to {', '.join(nodes)} any more.",
+        )

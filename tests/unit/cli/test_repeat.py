@@ -22,9 +22,6 @@ OTHER_VERBS = {
     "mirror drill": "each run is meant to clone the newest round",
     "task cancel": "a task has no name that a script could know",
     "volume attach": "a second run returns the same device",
-    "volume publish": "PENDING",
-    "volume unpublish": "PENDING",
-    "share unpublish": "PENDING",
 }
 
 
