@@ -683,7 +683,7 @@ def test_the_command_line_makes_devices(cluster: RunningCluster, volume: str) ->
         assert "agent" in fenced
         cluster.curve("volume", "unexport", volume)
     finally:
-        assert cluster.curve("volume", "detach", volume) == {"detached": volume}
+        assert cluster.curve("volume", "detach", volume) == {"detached": volume, "changed": True}
     assert cluster.run("volume", "detach", volume).returncode == 1
     assert cluster.curve("node", "doctor")["chosen"] == "fuse"
 

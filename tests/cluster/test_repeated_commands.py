@@ -10,6 +10,7 @@ import pytest
 from harness.cluster import RunningCluster
 
 from curve_py.cli.main import main
+from curve_py.proto.meta_pb2 import RegisterNodeRequest
 
 
 @pytest.fixture(scope="module")
@@ -132,7 +133,7 @@ def test_a_set_up_and_its_removal(script, tmp_path):
     assert results["changed"]
 
 
-def test_names_that_were_used_before(script):
+def test_names_that_were_used_before(script, site):
     script.twice(f"pool create kept {POOL} --trash-time 1d", "volume create a 4MiB --pool kept")
     script.twice("snapshot create a@s", "volume delete a")
     script.twice("trash restore a")
@@ -141,6 +142,8 @@ def test_names_that_were_used_before(script):
     script.differs("snapshot create a@s", "the id of volume 'a'")
     script.fails("trash restore a", "exists")
     script.fails("trash restore never", "not_found")
+    with site.connect() as cluster:
+        cluster.client.call("RegisterNode", RegisterNodeRequest(node_id="n1", zone="z"))
     script.twice("volume publish a --node n1")
     script.twice("volume unpublish a --node n1")
     script.twice(f"pool create empty {POOL}")

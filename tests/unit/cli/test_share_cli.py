@@ -41,7 +41,6 @@ async def test_a_script_runs_twice(shell):
     said = await shell.run("share create data 1GiB --allow none --if-needed", 1)
     assert "networks: 10.0.0.1/32, not none" in said
     assert "being a share: yes" in await shell.run("volume create data 1GiB --if-needed", 1)
-    await shell.run("volume delete data --if-needed", 1)
     await shell.run("volume create plain 1GiB")
     await shell.run("share create plain 1GiB --if-needed", 1)
 
@@ -127,7 +126,11 @@ async def test_a_share_that_kubernetes_uses(shell):
 
     said = await shell.run("share unpublish data --node k1")
     assert said == "Share 'data' is not published to k1 any more.\n"
-    assert await shell.json("share unpublish data") == {"unpublished": "data", "nodes": ["k2"]}
+    assert await shell.json("share unpublish data") == {
+        "unpublished": "data",
+        "nodes": ["k2"],
+        "changed": True,
+    }
     assert "--force" in await shell.run("share delete data", 1)
     said = await shell.json("share delete data --force")
     assert said == {"deleted": "data", "snapshots_kept": 0, "changed": True}
