@@ -29,6 +29,7 @@ def test_a_drill_a_planned_switch_and_back_by_commands(sites, url):
     assert [m["role"] for m in b.curve("mirror", "follow", "--all", "--from", url)["mirrors"]] == [
         "standby"
     ]
+    assert not b.curve("mirror", "follow", "db", "--from", url)["changed"]
     sync("db", a, b)
     assert b.volumes.get("data").sector_bytes == 512
     assert b.curve("mirror", "drill", "db")["names"] == ["data-drill", "wal-drill"]

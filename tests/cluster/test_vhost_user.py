@@ -77,6 +77,8 @@ def test_the_commands_export_restart_and_unexport(cluster, client, exports, fold
     socket = folder / "new/a,b 'c'&.sock"
     options = ("--socket-owner", f":{os.getgid()}", "--metrics", "127.0.0.1:0")
     said = cluster.curve("volume", "export", "vm", "--vhost-user", str(socket), *options)
+    again = cluster.curve("volume", "export", "vm", "--vhost-user", str(socket), *options)
+    assert (said["changed"], again["changed"]) == (True, False)
     assert stat.S_IMODE(socket.stat().st_mode) == 0o660
     assert f"path={folder}/new/a,,b 'c'&.sock,reconnect" in said["qemu"][-3]
     domain = ElementTree.fromstring(f"<domain>{said['libvirt']}</domain>")

@@ -250,8 +250,10 @@ async def test_a_repeated_allow_keeps_what_it_omits(bed, is_upgraded, monkeypatc
 
 async def test_refusals_name_the_cause(bed):
     (await bed.start("a")).reported = {"connected_hosts": [HOST]}
-    await bed.curve.run("gateway export v --allow-any-host")
+    assert (await bed.curve.json("gateway export v --allow-any-host"))["changed"]
+    assert not (await bed.curve.json("gateway export v --if-needed"))["changed"]
     for line, words in {
+        "gateway export v --read-only --if-needed": "being read-only: no, not yes",
         "gateway export w": "There is no volume 'w'.",
         "gateway export v --read-only": "exported already, with other options",
         "gateway move v --gateway z": "There is no gateway 'z'.",
