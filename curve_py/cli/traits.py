@@ -22,6 +22,8 @@ Pair = tuple[object, object]
 def sizes(present_bytes: int, wanted_bytes: int | None) -> Pair:
     def text(size_bytes: int) -> str:
         short = format_size(size_bytes)
+        if not size_bytes:
+            return "none"
         return short if parse_size(short) == size_bytes else f"{size_bytes} bytes"
 
     return text(present_bytes), None if wanted_bytes is None else text(wanted_bytes)

@@ -84,7 +84,7 @@ class LoadSource(_message.Message):
     def __init__(self, url: _Optional[str] = ..., format: _Optional[str] = ..., version: _Optional[str] = ..., size_bytes: _Optional[int] = ..., local: _Optional[bool] = ..., secrets: _Optional[_Union[TransferSecrets, _Mapping]] = ..., bytes_per_second: _Optional[int] = ..., sector_bytes: _Optional[int] = ...) -> None: ...
 
 class Transfer(_message.Message):
-    __slots__ = ("id", "kind", "state", "name", "volume_id", "url", "schedule", "started_at_ms", "ended_at_ms", "size_bytes", "done_bytes", "stored_bytes", "worker", "error", "error_kind", "remedy", "base", "restores")
+    __slots__ = ("id", "kind", "state", "name", "volume_id", "url", "schedule", "started_at_ms", "ended_at_ms", "size_bytes", "done_bytes", "stored_bytes", "worker", "error", "error_kind", "remedy", "base", "restores", "imports")
     ID_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
@@ -103,6 +103,7 @@ class Transfer(_message.Message):
     REMEDY_FIELD_NUMBER: _ClassVar[int]
     BASE_FIELD_NUMBER: _ClassVar[int]
     RESTORES_FIELD_NUMBER: _ClassVar[int]
+    IMPORTS_FIELD_NUMBER: _ClassVar[int]
     id: int
     kind: str
     state: str
@@ -121,7 +122,8 @@ class Transfer(_message.Message):
     remedy: str
     base: str
     restores: str
-    def __init__(self, id: _Optional[int] = ..., kind: _Optional[str] = ..., state: _Optional[str] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., url: _Optional[str] = ..., schedule: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., ended_at_ms: _Optional[int] = ..., size_bytes: _Optional[int] = ..., done_bytes: _Optional[int] = ..., stored_bytes: _Optional[int] = ..., worker: _Optional[str] = ..., error: _Optional[str] = ..., error_kind: _Optional[str] = ..., remedy: _Optional[str] = ..., base: _Optional[str] = ..., restores: _Optional[str] = ...) -> None: ...
+    imports: str
+    def __init__(self, id: _Optional[int] = ..., kind: _Optional[str] = ..., state: _Optional[str] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., url: _Optional[str] = ..., schedule: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., ended_at_ms: _Optional[int] = ..., size_bytes: _Optional[int] = ..., done_bytes: _Optional[int] = ..., stored_bytes: _Optional[int] = ..., worker: _Optional[str] = ..., error: _Optional[str] = ..., error_kind: _Optional[str] = ..., remedy: _Optional[str] = ..., base: _Optional[str] = ..., restores: _Optional[str] = ..., imports: _Optional[str] = ...) -> None: ...
 
 class CreateBackupRequest(_message.Message):
     __slots__ = ("header", "name", "snapshot_id", "target", "full")

@@ -105,7 +105,8 @@ def prepare_image(
         file = stack.enter_context(closing(Unpacker(found.source.url, image_format)))
         with file.completing_commands():
             _fetch(found, file, image_format, sha256, following)
-            image = _describe(found, file, image_format)
+            checked = replace(found, pin=replace(found.pin, sha256=sha256))
+            image = _describe(checked, file, image_format)
         yield image
 
 

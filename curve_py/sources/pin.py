@@ -20,6 +20,7 @@ class Pin:
     version_id: str = ""  # in a bucket that keeps versions
     nonce: str = ""  # without a validator, so that an import never resumes another one
     format: str = ""  # of an image that QEMU decodes, unless it is qcow2
+    sha256: str = ""  # if the import has checked it
 
     def text(self) -> str:
         known = {name: value for name, value in asdict(self).items() if value != ""}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import io
 import json
 import sys
@@ -71,6 +72,7 @@ def test_a_set_up_and_its_removal(script, tmp_path):
         "volume clone db@one copy",
         "volume clone db@one far --pool default",
         "volume import image disk.raw",
+        f"volume import pinned disk.raw --sha256 {hashlib.sha256(b'image' * 4096).hexdigest()}",
         "backup keygen age.key",
         "repository create safe ./backups --key-file age.key",
         "backup create db@one --to safe --full",
@@ -97,6 +99,8 @@ def test_a_set_up_and_its_removal(script, tmp_path):
         "volume clone db@two far": "source: db@one, not db@two",
         "volume clone db@one web": "source: none, not db@one",
         "volume import image other.raw": "other.raw",
+        f"volume import pinned disk.raw --sha256 {'0' * 64}": f", not {'0' * 64}",
+        f"volume import image disk.raw --sha256 {'0' * 64}": "checked digest: none",
         "volume import web disk.raw": "source: none",
         "backup restore db@two back --from safe": "not db@two",
         "backup restore db@one image --from safe": "disk.raw, not db@one",

@@ -55,10 +55,11 @@ def run(
             return output.result({"task": asdict(task), "changed": not known}, sentence)
         task = wait_for(cluster, task.task_id, output)
     what = f"of changes since '{task.base}'" if task.base else "in full"
+    stored = f"It stores {format_size(task.done_bytes)} {what} as {format_size(task.stored_bytes)}."
     return output.result(
         {"task": asdict(task), "changed": not known},
         f"Backup '{snapshot}' is complete in {task.url}.",
-        f"It stores {format_size(task.done_bytes)} {what} as {format_size(task.stored_bytes)}.",
+        "It was there already. Nothing was changed." if known else stored,
     )
 
 

@@ -90,18 +90,25 @@ def run(
         )
     keep_buffers()
     output, url = Output(json), repository_url(url, dir)
-    asked = backup
+    asked, choice = backup, ""
     if backup and "@" not in backup:
-        backup = _newest(output, backup, url, dir)
+        backup, choice = _newest(backup, url, dir)
     if key_file:
         _warn_if_plain(output, backup, url, dir)
     if file is None:
         check_running(ClusterDirectory(dir))
         with Cluster.connect(dir) as cluster:
-            restore = partial(cluster.backups().restore, backup, name, url, key_file=key_file)
+
+            def restore() -> VolumeInfo:
+                if choice:
+                    output.note(choice)
+                return cluster.backups().restore(
+                    backup, name, url, key_file=key_file, size=size, pool=pool, rate=rate
+                )
+
             volume, changed = repeat.create(
                 f"Volume '{name}'",
-                partial(restore, size=size, pool=pool, rate=rate),
+                restore,
                 partial(cluster.volumes().get, name),
                 partial(restore_traits, cluster, asked, url, size, pool, output),
                 is_unfinished=lambda found: found.load_id,
@@ -111,6 +118,8 @@ def run(
         return
     from curve_py.backup.catalog import BackupCatalog  # the import would delay a volume
 
+    if choice:
+        output.note(choice)
     with reachable_cluster(dir) as witness, output.progress(of_bytes=True) as show:
         skipped = BackupCatalog(url, witness, tell=output.note).restore_to_file(
             backup,
@@ -136,13 +145,14 @@ def run(
         raise typer.Exit(_DAMAGED)
 
 
-def _newest(output: Output, volume: str, url: str, directory: Path | None) -> str:
+def _newest(volume: str, url: str, directory: Path | None) -> tuple[str, str]:
+    """Returns the backup's unique name, and a sentence about it."""
     from curve_py.backup.catalog import BackupCatalog
 
     with located(url, directory) as where:
         found = BackupCatalog(where).newest(volume)
-    output.note(f"The newest complete backup is '{found.name}', of {time_text(found.taken_at_ms)}.")
-    return f"{volume}@{found.backup_id}"
+    sentence = f"The newest complete backup is '{found.name}', of {time_text(found.taken_at_ms)}."
+    return f"{volume}@{found.backup_id}", sentence
 
 
 def _warn_if_plain(output: Output, backup: str, url: str, directory: Path | None) -> None:

@@ -57,7 +57,8 @@ def run(
     output, choices = Output(json), list[str]()
 
     def traits(found: VolumeInfo) -> repeat.Traits:
-        origin = source_traits(cluster, found, source, partial(_image_traits, source), output)
+        compare = partial(_image_traits, source, sha256)
+        origin = source_traits(cluster, found, source, compare, output)
         return {**origin, **volume_traits(found, size, pool, sector_size)}
 
     with Cluster.connect(dir) as cluster:
@@ -85,8 +86,15 @@ def run(
         report_load(cluster, volume, output, *choices, wait=wait, changed=changed)
 
 
-def _image_traits(source: str, task: Transfer) -> repeat.Traits:
-    return {"source": (_bare(task.url), _bare(source))}
+def _image_traits(source: str, sha256: str, task: Transfer) -> repeat.Traits:
+    from curve_py.sources.pin import Pin  # too slow for a --help
+    from curve_py.sources.staging import parse_sha256
+
+    checked = task.imports and Pin.parse(task.imports).sha256
+    return {
+        "source": (_bare(task.url), _bare(source)),
+        "checked digest": (checked, parse_sha256(sha256) or None),
+    }
 
 
 def _bare(source: str) -> str:

@@ -56,7 +56,13 @@ class MoveVolume(Command[Volume]):
 
 @handles(MoveVolume, MOVED, fates.TASKS, "volume.move", lambda c: f"to pool {c.pool_name}")
 def move_volume(state: MetaState, command: MoveVolume) -> Volume:
-    volume = state.need_plain_volume(command.name, command.volume_id, "moved without its volume")
+    volume = state.need_visible_volume(command.name, command.volume_id)
+    if volume.snapshot is not None:
+        raise RefusedError(
+            Reason.INVALID,
+            f"'{volume.name}' is a snapshot, which moves only with its volume.",
+            "Move the volume, or clone the snapshot with --pool.",
+        )
     pool = state.pool_of_name(command.pool_name)
     if pool is None:
         message = f"There is no pool '{command.pool_name}'."

@@ -171,6 +171,8 @@ def need_open(state: MetaState, transfer_id: int) -> Transfer:
         raise RefusedError(
             Reason.NOT_FOUND,
             f"There is no unfinished backup, load or move with the id {transfer_id}.",
-            "See: curve task list",
+            f"See how it has ended: curve task show {transfer_id}"
+            if transfer_id in state.transfers.ended
+            else "See: curve task list",
         )
     return state.transfers.open[transfer_id]

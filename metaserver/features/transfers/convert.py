@@ -50,6 +50,7 @@ def transfer_message(workers: Workers, transfer: Transfer) -> pb.Transfer:
         ended_at_ms=transfer.ended_at_ms,
         worker=worker,
         restores=content.version if content and content.format == "backup" else "",
+        imports=content.version if content and content.format in ("raw", "qcow2") else "",
         **{name: value for name, value in asdict(progress).items() if name not in _UNSHOWN},
     )
 
