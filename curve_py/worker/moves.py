@@ -11,6 +11,7 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Iterator
+from functools import partial
 from typing import Any, NamedTuple
 
 from curve_py.backup.blocks import WINDOW_BYTES, Range
@@ -30,17 +31,28 @@ _CALL_SECONDS = 10.0
 _REST_FACTOR = 6
 _BURST_SECONDS = 0.05
 _UNRESTED_SECONDS = 0.3  # at the start of each snapshot, so that a short round stays short
-_WRITES_MAX = 16  # in one window; beyond that, it is cheaper to copy unchanged data too
+_SMALL_BYTES = 64 * 1024
+_REQUEST_BYTES = 48 * 1024  # a further read and write cost about as much as so much data
 _WINDOW_SECTORS = WINDOW_BYTES // SECTOR_BYTES
 _UNCHANGED_CHUNK = bytes(CHUNK_BYTES // SECTOR_BYTES // 8)
 
 
 class _Piece(NamedTuple):
-    """Ranges with data in one window, or one range to discard."""
+    """A range to copy, within one window, or a range to discard."""
 
-    ranges: list[Range]
-    changed_bytes: int  # 0: it is a discard
-    done_bytes: int  # the target is complete below it, once this piece and the earlier ones are
+    offset: int
+    size: int
+    changed_bytes: int  # for the progress; it may stand for the other pieces of its window too
+    has_data: bool
+
+    @property
+    def done_bytes(self) -> int:
+        """The target is complete below it, once this piece and the earlier ones are."""
+        end = self.offset + self.size * self.has_data  # a chunk's discards come before its data
+        return end - end % CHUNK_BYTES
+
+    def is_small(self) -> bool:
+        return self.size <= _SMALL_BYTES
 
 
 class MoveJob(Job):
@@ -99,8 +111,9 @@ class MoveJob(Job):
             )
 
         pieces, saved_at = _pieces(changes, work.offset_bytes), time.monotonic()
+        transfer = partial(self._transfer_piece, source, target)
         while burst := pace.burst(pieces):
-            copied = in_order(lambda piece: self._transfer_piece(source, target, piece), burst)
+            copied = in_order(transfer, burst, is_small=_Piece.is_small)
             with contextlib.closing(copied):
                 for piece in copied:
                     done_bytes += piece.changed_bytes
@@ -118,20 +131,18 @@ class MoveJob(Job):
 
     def _transfer_piece(self, source: Volume, target: Volume, piece: _Piece) -> _Piece:
         self._throttle.admit()
-        start, end = piece.ranges[0][0], sum(piece.ranges[-1])
-        if not piece.changed_bytes:
+        if not piece.has_data:
             with self._writing():
-                target.discard(start, end - start)
+                target.discard(piece.offset, piece.size)
             return piece
-        data = memoryview(bytearray(end - start))
+        data = bytearray(piece.size)
         with self._watch.waiting_for("the old pool"):
-            source.readinto(start, data)
-        lacking_bytes = sum(size for _, size in piece.ranges)
+            source.readinto(piece.offset, data)
+        lacking_bytes = piece.size
         with self._writing():
             while lacking_bytes:
                 lacking_bytes -= self.room.admit(lacking_bytes)
-            for offset, size in piece.ranges:
-                target.write(offset, data[offset - start : offset - start + size])
+            target.write(piece.offset, data)
         return piece
 
     @contextlib.contextmanager
@@ -204,6 +215,10 @@ def _changed(changes: Changes, offset_bytes: int) -> Iterator[tuple[int, int]]:
         yield from found
 
 
+def _cost(ranges: list[Range]) -> int:
+    return sum(size + _REQUEST_BYTES for _, size in ranges)
+
+
 def _pieces(changes: Changes, offset_bytes: int) -> Iterator[_Piece]:
     def ranges(start: int, bits: int) -> list[Range]:
         runs = bit_runs(bits.to_bytes(-(-bits.bit_length() // 8), "little"))
@@ -215,15 +230,14 @@ def _pieces(changes: Changes, offset_bytes: int) -> Iterator[_Piece]:
         size, allocated = min(CHUNK_BYTES, changes.size_bytes - start), changed
         if changes.base_id:
             allocated = int.from_bytes(changes.snapshot.block_status(start, size), "little")
-        pieces = [_Piece([each], 0, start) for each in ranges(start, changed & ~allocated)]
+        pieces = [_Piece(*each, 0, False) for each in ranges(start, changed & ~allocated)]
         for window in range(start, start + size, WINDOW_BYTES):
             shift, mask = (window - start) // SECTOR_BYTES, (1 << _WINDOW_SECTORS) - 1
             if wanted := (changed & allocated) >> shift & mask:
-                found = ranges(window, wanted)
-                if len(found) > _WRITES_MAX:
-                    found = min(found, ranges(window, allocated >> shift & mask), key=len)
-                changed_bytes = wanted.bit_count() * SECTOR_BYTES
-                pieces.append(_Piece(found, changed_bytes, window + WINDOW_BYTES))
+                with_unchanged = ranges(window, allocated >> shift & mask)
+                found = min(ranges(window, wanted), with_unchanged, key=_cost)
+                pieces += (_Piece(*each, 0, True) for each in found[:-1])
+                pieces.append(_Piece(*found[-1], wanted.bit_count() * SECTOR_BYTES, True))
         return pieces
 
     for pieces in in_order(split, _changed(changes, offset_bytes)):

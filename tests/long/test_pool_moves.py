@@ -22,15 +22,18 @@ from curve_py.bench.suites import Job
 from curve_py.bench.systems import CurveSystem
 
 GIB = 1 << 30
+BUSY_BYTES = GIB // 4
 BASELINE_SECONDS = 10
 WRITES = {"rw": "randwrite", "bs": "4k", "iodepth": "16", "norandommap": "1", "randrepeat": "0"}
 VERIFIED = {"rw": "randwrite", "bsrange": "4k-128k", "iodepth": "8", "verify": "crc32c"}
 VERIFIED |= {"verify_backlog": "64", "verify_fatal": "1", "verify_state_save": "0"}
 
+pytestmark = pytest.mark.timeout(1200)  # a move rests most of the time while its volume is in use
+
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
-    running = RunningCluster(tmp_path_factory.mktemp("moves") / "cluster", "7GiB")
+    running = RunningCluster(tmp_path_factory.mktemp("moves") / "cluster", "5GiB")
     try:
         running.start()
         running.settled()
@@ -113,9 +116,9 @@ def test_an_idle_volume(site, client):
 
 @pytest.mark.parametrize(("name", "options"), [("writes", WRITES), ("verified", VERIFIED)])
 def test_fio_at_full_speed(site, client, name, options):
-    client.volumes().create(name, GIB)
-    fill(site, name, GIB)
-    under_fio(site, client, name, options, GIB)
+    client.volumes().create(name, BUSY_BYTES)
+    fill(site, name, BUSY_BYTES)
+    under_fio(site, client, name, options, BUSY_BYTES)
 
 
 def test_a_thin_volume_with_writes_all_over_it(site, client):

@@ -223,6 +223,8 @@ class PoolMoves:
             (began_at, bytes_before), run.round_began = run.round_began, None
             size_bytes = move.copied_bytes - bytes_before
             run.pacing.note(Round(size_bytes, now - began_at, run.busy_seconds, now))
+            about = {"volume": transfer.name, "bytes": size_bytes, "limit": run.pacing.bandwidth}
+            _log.info("a move's round ended", extra=about | {"ms": round(1000 * (now - began_at))})
         if not run.has_worker:
             run.pacing.start_over()
             return
