@@ -97,10 +97,12 @@ class MoveJob(Job):
         """Returns the next work."""
         changes = Changes(source, source.size, self._throttle, work.base_id, work.base_size_bytes)
         done_bytes = saved_bytes = work.copied_bytes
+        may_rest = True
         if not work.is_last:
             sectors = sum(bits.bit_count() for _, bits in _changed(changes, work.offset_bytes))
             self._update(size_bytes=done_bytes + sectors * SECTOR_BYTES, done_bytes=done_bytes)
-        pace = _Pace(gives_way=work.gives_way)
+            may_rest = not 0 < work.giving_way_bytes_max < sectors * SECTOR_BYTES
+        pace = _Pace(gives_way=may_rest and work.gives_way)
 
         def report(offset_bytes: int) -> pb.MoveWork:
             return self._step(
@@ -124,7 +126,7 @@ class MoveJob(Job):
                         answer = report(piece.done_bytes)
                         if answer.snapshot_id != work.snapshot_id:
                             return answer
-                        pace.gives_way = answer.gives_way
+                        pace.gives_way = may_rest and answer.gives_way
                         saved_bytes, saved_at = done_bytes, time.monotonic()
             self._throttle.stopped.wait(pace.end_burst())
         return report(changes.size_bytes)

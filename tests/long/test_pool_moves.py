@@ -33,7 +33,7 @@ pytestmark = pytest.mark.timeout(1200)  # a move rests most of the time while it
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
-    running = RunningCluster(tmp_path_factory.mktemp("moves") / "cluster", "5GiB")
+    running = RunningCluster(tmp_path_factory.mktemp("moves") / "cluster", "7GiB")
     try:
         running.start()
         running.settled()

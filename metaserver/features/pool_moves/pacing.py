@@ -51,6 +51,11 @@ class Pacing:
         self.bandwidth = max(min(rate, self.bandwidth or rate) // 2, _BANDWIDTH_MIN)
         self._is_limit_new = True
 
+    @property
+    def giving_way_bytes_max(self) -> int:
+        """A larger round must not rest, or the next one would be larger still. 0: no limit."""
+        return max(self._rounds[-1].size_bytes // 2, 1) if self._rounds else 0
+
     def is_short(self, now: float) -> bool:
         """Whether what was written since the last snapshot can be copied in a short pause."""
         if not self._rounds or now > self._rounds[-1].ended_at + _SHORT_SECONDS:

@@ -114,5 +114,6 @@ class PoolMoveCalls(Calls):
             offset_bytes=move.offset_bytes,
             copied_bytes=move.copied_bytes,
             gives_way=run.is_in_use and not (move.write_bandwidth or is_frozen),
+            giving_way_bytes_max=run.pacing.giving_way_bytes_max if snapshot.hidden else 0,
             is_last=is_frozen,
         )
