@@ -54,3 +54,12 @@ def test_a_short_round_counts_only_for_a_moment():
     pacing.note(Round(0, 0.1, 0.0, ended_at=10.0))
     assert pacing.is_short(10.1)
     assert not pacing.is_short(11.0)
+
+
+def test_only_a_round_that_has_halved_may_rest():
+    pacing = Pacing()
+    assert pacing.giving_way_bytes_max == 0
+    pacing.note(Round(100 * MIB, 7.0, 1.0, 7.0))
+    assert pacing.giving_way_bytes_max == 50 * MIB
+    pacing.note(Round(0, 1.0, 1.0, 8.0))
+    assert pacing.giving_way_bytes_max == 1
