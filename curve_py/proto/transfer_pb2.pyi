@@ -460,7 +460,7 @@ class StepMoveRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., transfer_id: _Optional[int] = ..., attachment_id: _Optional[int] = ..., snapshot_id: _Optional[int] = ..., offset_bytes: _Optional[int] = ..., copied_bytes: _Optional[int] = ..., busy_ms: _Optional[int] = ...) -> None: ...
 
 class MoveWork(_message.Message):
-    __slots__ = ("target_name", "snapshot_name", "snapshot_id", "base_id", "base_size_bytes", "offset_bytes", "copied_bytes", "gives_way", "is_last", "error", "error_kind", "remedy", "giving_way_bytes_max")
+    __slots__ = ("target_name", "snapshot_name", "snapshot_id", "base_id", "base_size_bytes", "offset_bytes", "copied_bytes", "load", "is_last", "error", "error_kind", "remedy", "is_round")
     TARGET_NAME_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_NAME_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
@@ -468,12 +468,12 @@ class MoveWork(_message.Message):
     BASE_SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
     OFFSET_BYTES_FIELD_NUMBER: _ClassVar[int]
     COPIED_BYTES_FIELD_NUMBER: _ClassVar[int]
-    GIVES_WAY_FIELD_NUMBER: _ClassVar[int]
+    LOAD_FIELD_NUMBER: _ClassVar[int]
     IS_LAST_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     ERROR_KIND_FIELD_NUMBER: _ClassVar[int]
     REMEDY_FIELD_NUMBER: _ClassVar[int]
-    GIVING_WAY_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
+    IS_ROUND_FIELD_NUMBER: _ClassVar[int]
     target_name: str
     snapshot_name: str
     snapshot_id: int
@@ -481,13 +481,13 @@ class MoveWork(_message.Message):
     base_size_bytes: int
     offset_bytes: int
     copied_bytes: int
-    gives_way: bool
+    load: float
     is_last: bool
     error: str
     error_kind: str
     remedy: str
-    giving_way_bytes_max: int
-    def __init__(self, target_name: _Optional[str] = ..., snapshot_name: _Optional[str] = ..., snapshot_id: _Optional[int] = ..., base_id: _Optional[int] = ..., base_size_bytes: _Optional[int] = ..., offset_bytes: _Optional[int] = ..., copied_bytes: _Optional[int] = ..., gives_way: _Optional[bool] = ..., is_last: _Optional[bool] = ..., error: _Optional[str] = ..., error_kind: _Optional[str] = ..., remedy: _Optional[str] = ..., giving_way_bytes_max: _Optional[int] = ...) -> None: ...
+    is_round: bool
+    def __init__(self, target_name: _Optional[str] = ..., snapshot_name: _Optional[str] = ..., snapshot_id: _Optional[int] = ..., base_id: _Optional[int] = ..., base_size_bytes: _Optional[int] = ..., offset_bytes: _Optional[int] = ..., copied_bytes: _Optional[int] = ..., load: _Optional[float] = ..., is_last: _Optional[bool] = ..., error: _Optional[str] = ..., error_kind: _Optional[str] = ..., remedy: _Optional[str] = ..., is_round: _Optional[bool] = ...) -> None: ...
 
 class TransferAssignment(_message.Message):
     __slots__ = ("transfer", "run", "holder", "target", "full", "source", "base_name", "loaded_bytes", "verify", "tag_key")

@@ -24,13 +24,10 @@ from curve_py.errors import ErrorKind, NoSpaceError
 from curve_py.jobs.job import Job
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.types import CHUNK_BYTES, SECTOR_BYTES
+from curve_py.worker.giving_way import Pace, Resting
 
 _REPORT_SECONDS = 2.0
 _CALL_SECONDS = 10.0
-# While the volume is in use, the job copies for a moment, and then rests this many times as long.
-_REST_FACTOR = 6
-_BURST_SECONDS = 0.05
-_UNRESTED_SECONDS = 0.3  # at the start of each snapshot, so that a short round stays short
 _SMALL_BYTES = 64 * 1024
 _REQUEST_BYTES = 48 * 1024  # a further read and write cost about as much as so much data
 _WINDOW_SECTORS = WINDOW_BYTES // SECTOR_BYTES
@@ -62,6 +59,7 @@ class MoveJob(Job):
         super().__init__(assignment)
         self._cluster = cluster
         self._attachment_id = 0  # of the target
+        self._resting = Resting()
 
     def _attempt(self) -> None:
         self._attachment_id = 0
@@ -79,6 +77,8 @@ class MoveJob(Job):
                     continue
                 else:
                     self._update(error=work.error, error_kind=work.error_kind, remedy=work.remedy)
+                    if work.error:  # the next round may have the writes of a long time
+                        self._resting = Resting()
                 work = self._step()
 
     def _open(self, name: str) -> Volume:
@@ -97,12 +97,14 @@ class MoveJob(Job):
         """Returns the next work."""
         changes = Changes(source, source.size, self._throttle, work.base_id, work.base_size_bytes)
         done_bytes = saved_bytes = work.copied_bytes
-        may_rest = True
+        may_rest = False
         if not work.is_last:
-            sectors = sum(bits.bit_count() for _, bits in _changed(changes, work.offset_bytes))
-            self._update(size_bytes=done_bytes + sectors * SECTOR_BYTES, done_bytes=done_bytes)
-            may_rest = not 0 < work.giving_way_bytes_max < sectors * SECTOR_BYTES
-        pace = _Pace(gives_way=may_rest and work.gives_way)
+            size_bytes = cost = 0
+            for _, bits in _changed(changes, work.offset_bytes):
+                size_bytes, cost = size_bytes + bits.bit_count() * SECTOR_BYTES, cost + _guess(bits)
+            self._update(size_bytes=done_bytes + size_bytes, done_bytes=done_bytes)
+            may_rest = self._resting.allows(work.snapshot_id, cost, is_round=work.is_round)
+        pace = Pace(may_rest * work.load)
 
         def report(offset_bytes: int) -> pb.MoveWork:
             return self._step(
@@ -126,7 +128,7 @@ class MoveJob(Job):
                         answer = report(piece.done_bytes)
                         if answer.snapshot_id != work.snapshot_id:
                             return answer
-                        pace.gives_way = may_rest and answer.gives_way
+                        pace.load = may_rest * answer.load
                         saved_bytes, saved_at = done_bytes, time.monotonic()
             self._throttle.stopped.wait(pace.end_burst())
         return report(changes.size_bytes)
@@ -162,41 +164,6 @@ class MoveJob(Job):
             ) from None
 
 
-class _Pace:
-    """Cuts a copy into bursts with rests between them, while it gives way to the volume's users."""
-
-    def __init__(self, *, gives_way: bool) -> None:
-        self.gives_way = gives_way
-        self._began_at = self._burst_at = time.monotonic()
-        self._rested_seconds = 0.0
-        self._is_done = False
-
-    @property
-    def busy_seconds(self) -> float:
-        return time.monotonic() - self._began_at - self._rested_seconds
-
-    def burst(self, pieces: Iterator[_Piece]) -> Iterator[_Piece] | None:
-        """None after the last piece."""
-        self._burst_at = time.monotonic()
-        return None if self._is_done else self._until_rest(pieces)
-
-    def _until_rest(self, pieces: Iterator[_Piece]) -> Iterator[_Piece]:
-        for piece in pieces:
-            yield piece
-            if not self.gives_way or self.busy_seconds < _UNRESTED_SECONDS:
-                self._burst_at = time.monotonic()
-            elif time.monotonic() > self._burst_at + _BURST_SECONDS:
-                return
-        self._is_done = True
-
-    def end_burst(self) -> float:
-        """Returns the seconds to rest."""
-        busy_seconds = min(time.monotonic() - self._burst_at, 10 * _BURST_SECONDS)
-        seconds = 0.0 if self._is_done else _REST_FACTOR * busy_seconds
-        self._rested_seconds += seconds
-        return seconds
-
-
 def _changed(changes: Changes, offset_bytes: int) -> Iterator[tuple[int, int]]:
     """For each chunk's length with changes: its offset, and one bit for each changed sector."""
 
@@ -219,6 +186,12 @@ def _changed(changes: Changes, offset_bytes: int) -> Iterator[tuple[int, int]]:
 
 def _cost(ranges: list[Range]) -> int:
     return sum(size + _REQUEST_BYTES for _, size in ranges)
+
+
+def _guess(changed: int) -> int:
+    """About the `_cost` of a chunk with these changed sectors."""
+    run_count = (changed & ~(changed << 1)).bit_count()
+    return min(changed.bit_count() * SECTOR_BYTES + run_count * _REQUEST_BYTES, CHUNK_BYTES)
 
 
 def _pieces(changes: Changes, offset_bytes: int) -> Iterator[_Piece]:

@@ -224,7 +224,7 @@ def assemble(
     restore = MetadataRestore(replicator, surveyor, copies, security, listed)
     copy_keeper = CopyKeeper(replicator, health, gateway, credential.secret)
     activity = ActivityMeter(replicator, health, gateway.take_io_counters)
-    pool_moves = PoolMoves(meta, orders, taker, activity.has_io)
+    pool_moves = PoolMoves(meta, orders, taker, activity.load_of)
     cluster_metrics = ClusterMetrics(replicator, health, recovery.journal)
     ask_statuses = partial(log_version.ask_statuses, listed.members, credential)
     clocks = Clocks(replicator, health, ask_statuses)

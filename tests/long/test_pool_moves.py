@@ -23,7 +23,7 @@ from curve_py.bench.systems import CurveSystem
 
 GIB = 1 << 30
 BUSY_BYTES = GIB // 4
-BASELINE_SECONDS = 10
+BASELINE_SECONDS = 30  # of which the first half does not count, because the WAL absorbs a burst
 WRITES = {"rw": "randwrite", "bs": "4k", "iodepth": "16", "norandommap": "1", "randrepeat": "0"}
 VERIFIED = {"rw": "randwrite", "bsrange": "4k-128k", "iodepth": "8", "verify": "crc32c"}
 VERIFIED |= {"verify_backlog": "64", "verify_fatal": "1", "verify_state_save": "0"}
@@ -99,7 +99,7 @@ def under_fio(site, client, name, options, size_bytes):
         return statistics.mean(iops for at, iops, _ in result.series if start < begin + at <= end)
 
     for start, end in spans:
-        before = rate(start - BASELINE_SECONDS + 3, start)
+        before = rate(start - BASELINE_SECONDS / 2, start)
         print(f"{name}: {end - start:.1f} s, {rate(start, end) / before:.2f} of {before:.0f} IOPS")
     print(f"{name}: the longest request took {result.measures['max_us'] / 1e6:.2f} s")
 
@@ -108,7 +108,7 @@ def test_an_idle_volume(site, client):
     client.volumes().create("idle", 2 * GIB)
     seconds = fill(site, "idle", 2 * GIB)
     for pool in ("fast", "default"):
-        time.sleep(BASELINE_SECONDS)
+        CurveSystem(site.local).wait_drained()
         began = time.monotonic()
         assert client.volumes().move("idle", pool).pool == pool
         print(f"idle: {seconds / (time.monotonic() - began):.2f} of {2048 / seconds:.0f} MiB/s")
@@ -123,7 +123,7 @@ def test_fio_at_full_speed(site, client, name, options):
 
 def test_a_thin_volume_with_writes_all_over_it(site, client):
     client.volumes().create("thin", 1024 * GIB)
-    under_fio(site, client, "thin", WRITES | {"rate_iops": "200"}, 1024 * GIB)
+    under_fio(site, client, "thin", WRITES | {"rate_iops": "100"}, 1024 * GIB)
 
 
 def test_postgresql_with_snapshots_and_backups(site, client, tmp_path):
@@ -160,7 +160,7 @@ def test_postgresql_with_snapshots_and_backups(site, client, tmp_path):
                 rates = [
                     int(live.sql(f"{TRANSACTIONS} WHERE {a} < {at} AND {at} <= {b}")) / (b - a)
                     for at in ["extract(epoch FROM mtime::timestamptz)"]
-                    for a, b in ((start - BASELINE_SECONDS + 3, start), (start, end))
+                    for a, b in ((start - BASELINE_SECONDS / 2, start), (start, end))
                 ]
                 print(
                     f"pgbench: {end - start:.1f} s, {rates[1] / rates[0]:.2f} of {rates[0]:.0f}/s"

@@ -52,7 +52,7 @@ class Run:
 
     asked_at: float = -math.inf  # by the worker
     busy_seconds: float = 0.0  # of the worker, in the present copy
-    is_in_use: bool = False  # the volume's clients read or write
+    load: float = 0.0  # the volume's mean requests in flight
     pacing: Pacing = field(default_factory=Pacing)
     round_began: tuple[float, int] | None = None  # when, and the bytes that were copied until then
     thaw_at: float = 0.0
@@ -83,13 +83,13 @@ class PoolMoves:
         metaserver: Metaserver,
         orders: LayerOrders,
         snapshots: VolumeSnapshots,
-        has_io: Callable[[int], Awaitable[bool]],
+        load_of: Callable[[int], Awaitable[float]],
     ) -> None:
         self._meta = metaserver
         self._replicator = metaserver.replicator
         self._orders = orders
         self._snapshots = snapshots
-        self._has_io = has_io
+        self._load_of = load_of
         self._runs: dict[int, Run] = {}
 
     @property
@@ -184,7 +184,7 @@ class PoolMoves:
             return False
         if run.pacing.bandwidth:  # the worker does not give way now
             return True
-        run.is_in_use = bool(volume.attachments) and await self._has_io(volume.volume_id)
+        run.load = await self._load_of(volume.volume_id) if volume.attachments else 0.0
         return self._state.transfers.open.get(transfer.transfer_id) is transfer
 
     async def _abandon(self, transfer: Transfer, why: CurveError) -> None:

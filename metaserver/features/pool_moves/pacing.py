@@ -1,9 +1,9 @@
 """Decides from a move's rounds when its volume is slowed down, and when it is frozen.
 
 Each round copies what was written during the round before, so the last one predicts the pause. If
-the rounds do not get shorter, the writers get half the rate of the copy. Invariants: a writer is
-not slowed down while the rounds shrink by themselves, and after a failed attempt it is left alone
-for a growing time. It must not know the clock: callers pass the time, in seconds.
+the rounds do not get shorter, the writers get a quarter of the rate of the copy. Invariants: a
+writer is not slowed down while the rounds shrink by themselves, and after a failed attempt it is
+left alone for a growing time. It must not know the clock: callers pass the time, in seconds.
 """
 
 from __future__ import annotations
@@ -48,13 +48,8 @@ class Pacing:
             self.rest(ended.ended_at)
             return
         rate = int(ended.size_bytes / max(ended.busy_seconds, 0.001))
-        self.bandwidth = max(min(rate, self.bandwidth or rate) // 2, _BANDWIDTH_MIN)
+        self.bandwidth = max(min(rate, self.bandwidth or rate) // 4, _BANDWIDTH_MIN)
         self._is_limit_new = True
-
-    @property
-    def giving_way_bytes_max(self) -> int:
-        """A larger round must not rest, or the next one would be larger still. 0: no limit."""
-        return max(self._rounds[-1].size_bytes // 2, 1) if self._rounds else 0
 
     def is_short(self, now: float) -> bool:
         """Whether what was written since the last snapshot can be copied in a short pause."""

@@ -113,7 +113,7 @@ class PoolMoveCalls(Calls):
             base_size_bytes=base.size_bytes if base else 0,
             offset_bytes=move.offset_bytes,
             copied_bytes=move.copied_bytes,
-            gives_way=run.is_in_use and not (move.write_bandwidth or is_frozen),
-            giving_way_bytes_max=run.pacing.giving_way_bytes_max if snapshot.hidden else 0,
+            load=0.0 if move.write_bandwidth or is_frozen else run.load,
+            is_round=snapshot.hidden,
             is_last=is_frozen,
         )

@@ -74,8 +74,11 @@ class ActivityMeter:
         volumes = list(islice(named, limit))
         return pb.Activity(at_ms=last.at_ms, total=last.total, volumes=volumes, stores=last.stores)
 
-    async def has_io(self, volume_id: int) -> bool:
-        return bool((await self.get([volume_id], 1)).volumes)
+    async def load_of(self, volume_id: int) -> float:
+        """The mean number of its requests that are in the stores."""
+        rates = (each.rates for each in (await self.get([volume_id], 1)).volumes)
+        waits = (r.read_iops * r.read_latency_us + r.write_iops * r.write_latency_us for r in rates)
+        return sum(waits) / 1e6
 
     async def _read(self) -> None:
         counters = await self._take_all()

@@ -34,9 +34,9 @@ def test_a_writer_with_which_the_rounds_shrink_is_never_slowed_down(write_rate):
 
 
 @pytest.mark.parametrize("write_rate", [COPY_RATE * 9 // 10, COPY_RATE, 50 * COPY_RATE])
-def test_a_faster_writer_gets_half_the_rate_of_the_copy(write_rate):
+def test_a_faster_writer_gets_a_quarter_of_the_rate_of_the_copy(write_rate):
     limits, left_bytes = catch_up(write_rate)
-    assert set(limits) == {0, COPY_RATE // 2}
+    assert set(limits) == {0, COPY_RATE // 4}
     assert left_bytes <= COPY_RATE // 2
 
 
@@ -54,12 +54,3 @@ def test_a_short_round_counts_only_for_a_moment():
     pacing.note(Round(0, 0.1, 0.0, ended_at=10.0))
     assert pacing.is_short(10.1)
     assert not pacing.is_short(11.0)
-
-
-def test_only_a_round_that_has_halved_may_rest():
-    pacing = Pacing()
-    assert pacing.giving_way_bytes_max == 0
-    pacing.note(Round(100 * MIB, 7.0, 1.0, 7.0))
-    assert pacing.giving_way_bytes_max == 50 * MIB
-    pacing.note(Round(0, 1.0, 1.0, 8.0))
-    assert pacing.giving_way_bytes_max == 1
