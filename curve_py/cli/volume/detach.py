@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Annotated
 
 import typer
@@ -36,16 +35,18 @@ def run(
     json: JsonOption = False,
 ) -> None:
     """Remove a volume's block device from this machine."""
-    output, directory, fields = Output(json), ClusterDirectory(dir), {"detached": name}
+    output, fields = Output(json), {"detached": name}
+    if attachment:
+        with Cluster.connect(dir) as cluster, repeat.unless_gone(output, fields):
+            _end(cluster, name, attachment, force)
+            sentence = f"Attachment {attachment} of '{name}' has ended."
+            output.result({**fields, "changed": True}, sentence)
+        return
+    directory = ClusterDirectory(dir)
     directory.load()
     with repeat.unless_gone(output, fields):
-        if attachment:
-            _end(dir, name, attachment, force)
-            sentence = f"Attachment {attachment} of '{name}' has ended."
-        else:
-            _detach(directory, name, force)
-            sentence = f"Volume '{name}' is detached."
-        output.result({**fields, "changed": True}, sentence)
+        _detach(directory, name, force)
+        output.result({**fields, "changed": True}, f"Volume '{name}' is detached.")
 
 
 def _detach(directory: ClusterDirectory, name: str, force: bool) -> None:
@@ -66,14 +67,13 @@ def _detach(directory: ClusterDirectory, name: str, force: bool) -> None:
         )
 
 
-def _end(directory: Path | None, name: str, attachment: int, force: bool) -> None:
-    with Cluster.connect(directory) as cluster:
-        volume_id = cluster.volumes().get(name).volume_id
-        request = pb.DetachVolumeRequest(
-            volume_id=volume_id, attachment_id=attachment, wait_fenced=True, unless_in_use=not force
+def _end(cluster: Cluster, name: str, attachment: int, force: bool) -> None:
+    volume_id = cluster.volumes().get(name).volume_id
+    request = pb.DetachVolumeRequest(
+        volume_id=volume_id, attachment_id=attachment, wait_fenced=True, unless_in_use=not force
+    )
+    if not cluster.client.call("DetachVolume", request, FENCE_SECONDS).was_attached:
+        raise NotFoundError(
+            f"Volume '{name}' has no attachment {attachment}; whoever had it is shut out.",
+            "See: curve volume attachments",
         )
-        if not cluster.client.call("DetachVolume", request, FENCE_SECONDS).was_attached:
-            raise NotFoundError(
-                f"Volume '{name}' has no attachment {attachment}; whoever had it is shut out.",
-                "See: curve volume attachments",
-            )

@@ -29,7 +29,8 @@ def run(
 ) -> None:
     """List volumes with their used space, health, attachments and Kubernetes claim."""
     with Cluster.connect(dir) as cluster:
-        volumes = selection(cluster, pool, label).of(cluster.volumes().list())
+        listed = cluster.volumes().list()
+        volumes = selection(cluster, pool, label).of(listed)
         conditions = conditions_of(cluster, volumes)
     exports = Exports(ClusterDirectory(dir)).list()
     by_volume = {v.name: [e for e in exports if e.volume == v.name] for v in volumes}

@@ -30,7 +30,8 @@ def gen_docs(pages: Path, *flags: str) -> SimpleNamespace:
 def pages(tmp_path: Path) -> Path:
     """Those with generated tables."""
     copy = shutil.copytree(ROOT / "docs/reference", tmp_path / "reference")
-    shutil.copy(ROOT / "docs/guides/pools.md", copy)
+    for guide in ("pools.md", "volumes.md"):
+        shutil.copy(ROOT / "docs/guides" / guide, copy)
     return copy
 
 
