@@ -146,7 +146,7 @@ class AsyncVolume(VolumeBase):
         self._node.update_map(self._handle, encoded_map)
 
     def _take_map(self, encoded_map: bytes) -> None:
-        if not self._closed:
+        if not self._closed or self._users:  # `close` may wait for a request that needs the map
             self._names = None  # it may be in another pool now
             self._node.update_map(self._handle, encoded_map)
             self._on_change()

@@ -209,7 +209,7 @@ class Volume(VolumeBase):
     def take_map(self, encoded_map: bytes) -> None:
         """Passes a map to the native client, which ignores it if it has a newer one."""
         with self._lock:
-            if self._closed:
+            if self._closed and not self._users:  # `close` may wait for a request that needs it
                 return
             self._count_in()
         self._names = None  # it may be in another pool now
