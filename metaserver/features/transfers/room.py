@@ -11,18 +11,19 @@ from typing import NamedTuple
 
 from curve_py.errors import NoSpaceError
 from curve_py.proto.common_pb2 import StoreUsage
+from curve_py.rules.space import kept_bytes
 from curve_py.sizes import format_size
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.state import MetaState
 from metaserver.features.pools.records import Pool
 from metaserver.service.health import Health
 
-LOAD_FILL_PERCENT_MAX = 95  # of a store without its headroom
+LOAD_FILL_PERCENT_MAX = 95  # of what ordinary writes get of a store
 
 
 class Fill(NamedTuple):
     fraction: float  # of the fullest store, from 0 to 1
-    is_full: bool  # a store refuses writes that need new space, which it does before it reaches 1
+    is_full: bool  # a store refuses writes that need new space, which it may do before it reaches 1
 
 
 def _reports(state: MetaState, health: Health, pool: Pool) -> Iterator[StoreUsage]:
@@ -38,7 +39,7 @@ def _usages(reports: Iterable[StoreUsage]) -> Iterator[tuple[int, int]]:
     for usage in reports:
         if usage.capacity_bytes:
             taken_bytes = usage.used_bytes + usage.reserved_bytes
-            yield taken_bytes, usage.capacity_bytes - usage.headroom_bytes
+            yield taken_bytes, usage.capacity_bytes - kept_bytes(usage)
 
 
 def _rooms(state: MetaState, health: Health, pool: Pool) -> list[int]:
