@@ -114,5 +114,11 @@ def thaw(state: MetaState, transfer: Transfer) -> Transfer:
 
 
 def discard_target(state: MetaState, move: PoolMove) -> None:
-    for hidden in (state.volumes[move.target_id], *twins_of(state, move)):
+    """The twins go first, because a restore takes one that outlives its target for proof of a
+    switch (R27).
+    """
+    target, twins = state.volumes[move.target_id], twins_of(state, move)
+    for hidden in (target, *twins):
         remove_volume(state, hidden)
+    after = tuple(each.data_id for each in twins)
+    state.put_deletion(replace(state.deletions[target.data_id], after=after))

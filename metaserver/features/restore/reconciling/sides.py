@@ -79,13 +79,17 @@ def _choose(backup: MetaState, stored: Survey) -> dict[int, int]:
         if not is_deleted and moves_in(stored_id) >= known.get(plain_id(stored_id), 0):
             alive[plain_id(stored_id)] = stored_id
     chosen |= known
-    orphaned: dict[int, int] = {}  # a deleted volume was last where its snapshots are
+    heads: dict[int, int] = {}  # of each snapshot that follows its volume
     for volume_id, stored_id in alive.items():
         layer, record = next(stored.layers(stored_id)), backup.volumes.get(volume_id)
-        follows = layer.is_snapshot and not (record and record.hidden)  # a hidden one stays behind
-        decisive_id = alive.get(plain_id(layer.owner_id), stored_id) if follows else stored_id
-        chosen[volume_id] = moves_in(decisive_id)
-        if follows and (owner_id := plain_id(layer.owner_id)) not in alive:
-            orphaned[owner_id] = max(orphaned.get(owner_id, 0), moves_in(decisive_id))
-    chosen |= {i: max(moves, known.get(i, 0)) for i, moves in orphaned.items()}
+        chosen[volume_id] = moves_in(stored_id)
+        if layer.is_snapshot and not (record and record.hidden):  # a hidden one stays behind
+            heads[volume_id] = plain_id(layer.owner_id)
+    orphaned: dict[int, int] = {}  # a deleted volume was last where its newest copies are
+    for volume_id, head_id in heads.items():
+        if head_id not in alive:
+            last = orphaned.get(head_id, known.get(head_id, 0))
+            orphaned[head_id] = max(last, chosen[volume_id])
+    chosen |= orphaned
+    chosen |= {volume_id: chosen[head_id] for volume_id, head_id in heads.items()}
     return {volume_id: moves for volume_id, moves in chosen.items() if moves}

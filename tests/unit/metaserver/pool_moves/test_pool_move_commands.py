@@ -260,6 +260,14 @@ def test_deletions_come_in_the_order_that_a_restore_relies_on(world):
     assert not world.state.transfers.open
 
 
+def test_the_copy_of_a_cancelled_move_is_deleted_after_its_snapshots(world):
+    snapshot_id = world.get("db@a").volume_id
+    world.move()
+    world.copy_snapshots()
+    world.cancel()
+    assert data_id(snapshot_id, 1) in world.state.deletions[data_id(world.id, 1)].after
+
+
 def policy(name, *pools, backup=None):
     return Policy(name, Selector(pools), 3600, 2, Owner(), Runs(), backup=backup)
 
