@@ -8,53 +8,21 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from harness.cluster import RunningCluster
-from harness.models.volume import KIB, MIB, Model
-from harness.wait import eventually
+from harness.metadata_copies import CopyingCluster
+from harness.models.volume import MIB, Model
 
 from curve_py.client import Cluster
 from curve_py.errors import CurveError
 from curve_py.proto.meta_pb2 import GetVolumeRequest
 
-MAGIC = b"CVMCOPY1"
-ROOTS_BYTES = 3 * MIB  # of a store of 128 MiB
 
-
-class Site(RunningCluster):
-    store_size = "128MiB"
-
+class Site(CopyingCluster):
     def restore(self, *options):
         """The subjects of the report, by kind."""
         found = {}
         for each in self.curve("metadata", "restore", *options)["differences"]:
             found.setdefault(each["kind"], set()).add(each["subject"])
         return found
-
-    def data_files(self):
-        names = (each.name for each in self.description.chunkservers)
-        return [self.local.directory.data_dir(name) / "data" for name in names]
-
-    def roots(self):
-        def read(path):
-            with path.open("rb") as file:
-                return file.read(ROOTS_BYTES)
-
-        return list(map(read, self.data_files()))
-
-    def records(self):
-        """The first sector of each record of the copy, by store."""
-        return [
-            {at: data[at : at + 4 * KIB] for at in sectors if data.startswith(MAGIC, at)}
-            for data in self.roots()
-            for sectors in [range(0, ROOTS_BYTES, 4 * KIB)]
-        ]
-
-    def await_copy(self, client, **where):
-        """A pass that begins after a change has all earlier ones, so it takes two changes."""
-        for _ in range(2):
-            before = self.records()
-            client.volumes().create(f"mark-{os.urandom(4).hex()}", MIB, **where)
-            eventually(lambda: all(a != b for a, b in zip(before, self.records(), strict=True)))  # noqa: B023
 
     def volume_id(self, name):
         with self.local.client(self.description) as client:

@@ -6,17 +6,19 @@ pool has a store of its own.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import signal
 import threading
 
 import pytest
-from harness.cluster import RunningCluster
 from harness.loads.moving import Writing
 from harness.loads.verifying_client import STRIDE_BYTES
+from harness.metadata_copies import CopyingCluster
 from harness.models.volume import KIB, MIB, Model
-from harness.wait import eventually
+from harness.wait import eventually, eventually_async
 
+from curve_py.client import AsyncCluster
 from curve_py.errors import ConflictError, CurveError, FencedError, NoSpaceError
 from curve_py.worker.moves import MoveJob
 from curve_py.worker.worker import Worker
@@ -122,7 +124,7 @@ class Stage:
 
 @pytest.fixture
 def stage(tmp_path, monkeypatch):
-    site = RunningCluster(tmp_path / "cluster", "128MiB")
+    site = CopyingCluster(tmp_path / "cluster")
     with contextlib.ExitStack() as stack:
         stack.callback(site.remove)
         site.describe(1, 2)
@@ -136,6 +138,8 @@ def stage(tmp_path, monkeypatch):
             client.create_pool(
                 name, replica_count=1, copyset_count=4, disk_class=disk_class, accept_risk=True
             )
+        # A restore without a backup would ask about what is left of the first default pool.
+        eventually(lambda: [each.replica_count for each in client.chunkservers()] == [4, 4])
         made, copy = Stage(site, client, stack), MoveJob._copy
         stack.callback(made.release)
         monkeypatch.setattr(MoveJob, "_copy", lambda *arguments: made.gate(copy, *arguments))
@@ -191,12 +195,38 @@ def test_a_cancelled_move_leaves_the_volume_in_use_where_it_was(stage, step, _):
     stage.assert_nothing_leaks()
 
 
+async def close_blocking(stage, is_held):
+    volume = await asyncio.to_thread(stage.volumes.open, "db")
+    await asyncio.to_thread(stage.move_until, "frozen")
+    write = asyncio.create_task(asyncio.to_thread(volume.write, 0, b"w" * 4 * KIB))
+    await eventually_async(lambda: is_held(volume, write))
+    await asyncio.gather(write, asyncio.to_thread(volume.close))
+
+
+async def close_async(stage, is_held):
+    async with AsyncCluster.connect(stage.site.directory) as client:
+        volume = await client.volumes().open("db")
+        await asyncio.to_thread(stage.move_until, "frozen")
+        write = asyncio.create_task(volume.write(0, b"w" * 4 * KIB))
+        await eventually_async(lambda: is_held(volume, write))
+        await asyncio.gather(write, volume.close())
+
+
+@pytest.mark.parametrize(
+    "close", [close_blocking, pytest.param(close_async, marks=pytest.mark.long)]
+)
+def test_a_frozen_volume_can_be_closed_while_a_write_waits(stage, close):
+    asyncio.run(close(stage, lambda volume, write: volume.stats()["retries"] or write.done()))
+    with stage.volumes.open("db") as volume:
+        assert volume.read(0, 4 * KIB) == b"w" * 4 * KIB
+
+
 def fill(stage, pool):
     stage.volumes.create("filler", 256 * MIB, pool=pool)
     with stage.volumes.open("filler") as filler, contextlib.suppress(NoSpaceError):
         for offset in range(0, filler.size, MIB):
             filler.write(offset, b"f" * MIB)
-    eventually(lambda: stage.volumes.get("filler").health == "full", "a heartbeat that says so")
+    eventually(lambda: next(p for p in stage.client.pools() if p.name == pool).free_bytes < 4 * MIB)
 
 
 @pytest.mark.long
@@ -236,6 +266,8 @@ def test_a_restore_of_the_metadata_finds_the_volume(stage, step, source, tmp_pat
     (tmp_path / "backups").mkdir()
     if source == "backup before":
         site.curve("metadata", "backup", "--to", url)
+    elif source == "copy":
+        site.await_copy(stage.client)
     with stage.volumes.open("db") as volume, Writing(volume) as writing:
         writing.goes_on()
         stage.move_until("copying" if step == "done" else step)
