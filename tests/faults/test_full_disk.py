@@ -279,6 +279,8 @@ async def test_a_leader_whose_file_system_is_full_hands_over(
     finally:
         stop.set()
         await asyncio.gather(*running, return_exceptions=True)
+        for replicator in replicators:
+            await replicator.close()  # a thread that writes a snapshot may still use the node
         for node in nodes:
             node.close()
 
