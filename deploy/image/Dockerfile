@@ -1,5 +1,5 @@
 # One image for every service of Curve; the command says which. Needs no privilege to be built:
-#   buildah build --isolation chroot -f deploy/image/Dockerfile -t curve:0.6.0 .
+#   buildah build --isolation chroot -f deploy/image/Dockerfile -t curve:0.7.0 .
 # With --platform linux/arm64 on x86-64, or the reverse, the first stage cross-compiles. Only the
 # second stage then runs programs of the target, for which the builder needs qemu-user.
 # Debian 12's buildah compiles under emulation unless it is also given
