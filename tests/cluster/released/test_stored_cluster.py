@@ -4,26 +4,33 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import signal
+import ssl
 import subprocess
 import time
 from pathlib import Path
 
+import httpx
 import pytest
 from cluster.released.additions import SCATTERED, serving_image
 from harness.cluster import RunningCluster, processes_of
 from harness.releases import RELEASES
 from harness.wait import eventually
 
+from curve_py.access.token_names import token_name
 from curve_py.backup.keys import create_key_file
 from curve_py.bench.systems import CurveSystem
 from curve_py.client import Cluster
-from curve_py.errors import ConflictError, CorruptError
+from curve_py.errors import ConflictError, CorruptError, UnauthenticatedError
 from curve_py.local.relocation import relocate
+from curve_py.proto import meta_pb2 as pb
+from curve_py.proto.join_pb2 import AdmitNodeRequest
 from metaserver.domain.state_file import restore
 
 KIB, MIB = 1 << 10, 1 << 20
 WITH_LAYERS = list(RELEASES)[1:]
+WITH_COPY = list(RELEASES)[5:]  # of the metadata, on the stores
 # The volume that gets the discards has a snapshot in 0.2.0, so each of them is a hole.
 UNFLUSHED = {
     "0.1.0": {"write", "zero", "fence", "delete_volume"},
@@ -303,6 +310,89 @@ def check_additions_of_0_5(cluster, tmp_path):
         assert volume.read(0, 8 * KIB) == bytes(4 * KIB) + b"kept".ljust(4 * KIB, b"!")
 
 
+def noted(old, word):
+    return json.loads((old.directory / f"added-{word}.json").read_text())
+
+
+def check_snapshot_of_0_6(state):
+    """The records of the second round are only in the log."""
+    assert state.log_version == 13
+    volumes = {each.name: each for each in state.volumes.values()}
+    assert {volumes[f"moved-flushed{each}"].moves for each in ("", "@0", "@1", "@3")} == {2}
+    assert (volumes["moving-flushed"].moves, volumes["moving-flushed"].moves_tried) == (0, 1)
+    assert [each.name for each in state.transfers.moves.values()] == ["moving-flushed"]
+    assert (len(state.join_tokens), len(state.ended_tokens)) == (2, 1)
+
+
+def check_tokens(old, cluster, word):
+    """The copied directory has a new secret, which ends its join tokens. A metaserver asks the
+    leader for their records only after it has checked that, so this asks the leader directly.
+    """
+    used, revoked = (noted(old, word)["join_tokens"][each] for each in ("used", "revoked"))
+    claim = {"node_id": "another", "public_key": bytes(32), "check_only": True}
+    assert cluster.client.call("AdmitNode", AdmitNodeRequest(token_id=used, **claim)).key_name
+    with pytest.raises(UnauthenticatedError, match="The join token was revoked"):
+        cluster.client.call("AdmitNode", AdmitNodeRequest(token_id=revoked, **claim))
+    makers = {key.subject or key.name: key.made_by for key in cluster.keys().list()}
+    assert (makers[f"joined-{word}"], makers[f"revoked-{word}"]) == (token_name(used), word)
+
+    url = f"https://{old.description.metaservers[0].http_address}/api/v1/session"
+    trust = ssl.create_default_context(cadata=cluster.credential.held().trusted)
+    headers = {"Authorization": f"Bearer {noted(old, word)['signed_out']}"}
+    answer = httpx.get(url, headers=headers, verify=trust, trust_env=False, timeout=60)
+    assert (answer.status_code, "signed out" in answer.text) == (401, True), answer.text
+
+
+def check_additions_of_0_6(old, cluster, word):
+    volumes = cluster.volumes()
+    for name in ("moved-{}", "moved-{}@0", "moved-{}@1", "moved-{}@3", "later-{}"):
+        assert volumes.get(name.format(word)).pool == "target"
+    assert volumes.get(f"left-{word}").pool == "default"
+    with pytest.raises(ConflictError, match="encrypted"):
+        volumes.open(f"encrypted-{word}")
+    [schedule] = cluster.snapshots().schedules(f"left-{word}")
+    assert schedule.backup.recipient == cluster.repositories().get(word).recipient
+    [host] = (each for each in cluster.gateways().get("exported").hosts if word in each.nqn)
+    assert (host.has_key, host.read_only) == (True, True)
+    check_tokens(old, cluster, word)
+
+
+def finish_moves(old, cluster, expected):
+    """Today's worker continues from the release's copies, once their readers are detached."""
+    volumes = cluster.volumes()
+    moving = [volumes.get(f"moving-{word}") for word in ("flushed", "logged")]
+    assert {(each.pool, each.moving_to) for each in moving} == {("default", "target")}
+    for word in ("flushed", "logged"):
+        cluster.client.call("DetachVolume", pb.DetachVolumeRequest(**noted(old, word)["reader"]))
+    for each in moving:
+        cluster.transfers().wait(each.move_id)
+        assert volumes.get(each.name).pool == volumes.get(f"{each.name}@0").pool == "target"
+    # The old pool has deleted the volume's first data id, so this move needs a new one.
+    assert volumes.move("moved-logged", "default").pool == "default"
+    cluster.snapshots().delete("moved-flushed@0")  # today's code merges layers with data ids
+    del expected["moved-flushed@0", 0]
+
+
+@pytest.mark.parametrize("old", WITH_COPY, indirect=True)
+def test_the_copy_that_the_release_left_on_the_stores_restores_the_metadata(old, tmp_path):
+    """No metaserver runs before the restore, so none has replaced that copy."""
+    listed, expected = prepare(old, tmp_path)
+    relocate(old.local.directory)
+    for each in old.description.metaservers:
+        shutil.rmtree(old.local.directory.data_dir(each.name))
+    kinds = {each["kind"] for each in old.curve("metadata", "restore")["differences"]}
+    assert "copy_used" in kinds
+    assert not kinds & {"no_copy", "volume_recovered", "snapshot_recovered", "snapshot_damaged"}
+    with old.connect() as cluster:
+        volumes = cluster.volumes()
+        sizes = {each.name: each.size_bytes for each in volumes.list()}
+        assert sizes == {each["name"]: each["size_bytes"] for each in listed}
+        for word in ("flushed", "logged"):
+            check_additions_of_0_6(old, cluster, word)
+        names = ("plain", "held", "moved-", "moving-", "left-", "later-")
+        check_content(volumes, {k: data for k, data in expected.items() if k[0].startswith(names)})
+
+
 @pytest.mark.parametrize(
     ("old", "guards"), [(each, each != "0.2.0") for each in WITH_LAYERS], indirect=["old"]
 )
@@ -320,6 +410,8 @@ def test_a_killed_strict_cluster_with_layers_and_a_load_goes_on(old, guards, tmp
     has_pauses = ("ended-flushed", 0) in expected
     paused = [name for name, policy in state.policies.items() if policy.paused]
     assert paused == ["ended-flushed"] * has_pauses  # the other one is only in the log
+    if has_moves := ("moved-flushed", 0) in expected:
+        check_snapshot_of_0_6(state)
     old.curve("up")
     for schedule in (each for volume in listed for each in volume["schedules"]):
         del schedule["next_at_ms"], schedule["failure"]  # it is due a year after it was written
@@ -337,6 +429,10 @@ def test_a_killed_strict_cluster_with_layers_and_a_load_goes_on(old, guards, tmp
                 expected[f"trashed-{word}", 0] = expected[f"plain@{word}", 0].copy()
         with volumes.open("scattered") as volume:
             assert all(volume.read(at, 512) == (at + 1).to_bytes(512) for at in SCATTERED)
+        if has_moves:
+            for word in ("flushed", "logged"):
+                check_additions_of_0_6(old, cluster, word)
+            finish_moves(old, cluster, expected)
         if state.policies:
             check_additions_of_0_4(cluster)
         if has_pauses:

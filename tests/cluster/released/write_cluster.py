@@ -48,6 +48,8 @@ if HAS_POLICIES := hasattr(Cluster, "policies"):  # since release 0.4.0
     import additions_0_4
 if HAS_PAUSES := "PausePolicy" in pb.DESCRIPTOR.services_by_name["MetaService"].methods_by_name:
     import additions_0_5  # since release 0.5.0
+if HAS_MOVES := "follows_moves" in pb.AttachVolumeRequest.DESCRIPTOR.fields_by_name:
+    import additions_0_6  # since release 0.6.0
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 # The stores remember their peers' addresses, and call them after a start. No other cluster on a
@@ -178,6 +180,9 @@ def live_and_die(local, description, model):
             if HAS_PAUSES:
                 additions_0_5.add_once(cluster, model, local)
                 additions_0_5.add_round(cluster, model, directory.parent, "flushed")
+            if HAS_MOVES:
+                additions_0_6.add_once(cluster)
+                additions_0_6.add_round(cluster, model, directory, "flushed")
             additions_0_3.add_delta_log(cluster, local)
         fill_metaserver_logs(cluster, directory)
     CurveSystem(local).wait_drained()
@@ -204,6 +209,8 @@ def live_and_die(local, description, model):
     if HAS_PAUSES:
         additions_0_5.add_round(cluster, model, directory.parent, "logged")
         additions_0_5.add_refusal(cluster)
+    if HAS_MOVES:
+        additions_0_6.add_round(cluster, model, directory, "logged")
     first = volumes.open("held", holder="first")
     model.write(first, "held", 0, 8 * KIB, "logged-first")
     # Releases before 0.6.0 steal without being asked.
