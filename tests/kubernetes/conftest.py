@@ -1,6 +1,8 @@
 """Fixtures for tests on the Kubernetes test bed. Run them with `tools/kubernetes test`.
 
-The tests use a bed that is already up and leave it up. Otherwise they start one and stop it.
+Between `tools/kubernetes up` and `down`, a run leaves its bed up. The next run uses that bed only
+if this one has passed and all its files are in LEAVE_THE_BED_CLEAN, and otherwise replaces it.
+Without `up`, a run starts a bed and stops it.
 """
 
 from __future__ import annotations
@@ -10,12 +12,23 @@ import uuid
 from pathlib import Path
 
 import pytest
+from harness.kubernetes.bed import sharing
 from harness.kubernetes.bed.cluster import Bed
 from harness.kubernetes.bed.commands import eventually_on_bed
 from harness.kubernetes.example_namespace import Namespace
 from harness.kubernetes.workload import Workload
 
 TEST_SECONDS_MAX = 3600  # the first test may have to build the bed
+# These files change no chart value, harm no node or service, and delete the objects they create.
+LEAVE_THE_BED_CLEAN = {
+    "test_encrypted.py",
+    "test_examples.py",
+    "test_locality.py",
+    "test_move_in.py",
+    "test_qos.py",
+    "test_repair.py",
+}
+USED_BED = pytest.StashKey[Bed]()
 
 
 def pytest_collection_modifyitems(items):
@@ -25,17 +38,25 @@ def pytest_collection_modifyitems(items):
             item.add_marker(pytest.mark.timeout(TEST_SECONDS_MAX, method="signal"))
 
 
+def pytest_sessionfinish(session, exitstatus):
+    """Unlike a fixture, this hook also learns of an interruption and of a failed last teardown."""
+    bed = session.stash.get(USED_BED, None)
+    if bed is None or not bed.is_up or exitstatus != pytest.ExitCode.OK:
+        return
+    if all(item.path.name in LEAVE_THE_BED_CLEAN for item in session.items):
+        sharing.mark_clean()
+
+
 @pytest.fixture(scope="session")
-def session_bed():
+def session_bed(request):
     """The bed, which may be down. For tests that choose their own nodes or IP family."""
     # tools/test ends a stage with SIGTERM, which would otherwise leave the bed running.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     bed = Bed()
-    was_up = bed.is_up
-    if was_up:
-        bed.load_checkout()
+    sharing.begin_run(bed)
+    request.session.stash[USED_BED] = bed
     yield bed
-    if not was_up:
+    if not sharing.is_kept():
         bed.down()
 
 

@@ -65,3 +65,5 @@ def test_a_class_limits_a_new_claim_and_is_changed_while_in_use(bed, example):
     eventually_on_bed(
         lambda: curve_command(bed, "pool", "delete", "attributes"), "an empty pool", seconds=120
     )
+    # The class that the claim uses goes when the claim has gone.
+    bed.kubectl("delete", "volumeattributesclasses", "--all", "--wait=false")

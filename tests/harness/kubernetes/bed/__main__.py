@@ -7,7 +7,7 @@ import os
 import sys
 from typing import NoReturn
 
-from harness.kubernetes.bed import e2e, images, network, programs, snapshots
+from harness.kubernetes.bed import e2e, images, network, programs, sharing, snapshots
 from harness.kubernetes.bed.cluster import NAMESPACE, NODES_MAX, Bed
 from harness.kubernetes.bed.commands import FAILURES, BedError, note
 
@@ -29,11 +29,13 @@ def _up(bed: Bed, arguments: list[str]) -> None:
     parser.add_argument("--ip-family", choices=network.IP_FAMILIES, default="ipv4")
     options = parser.parse_args(arguments)
     bed.up(options.nodes, options.ip_family)
+    sharing.start_keeping()
     if not options.bare:
         note("   installing the snapshot controller and the chart")
         snapshots.install(bed)
         print(bed.install_chart("--set=snapshots.groups=true"))
         bed.wait_for_chart()
+    sharing.mark_clean()
     print(_HOW_TO_USE)
 
 
@@ -47,6 +49,7 @@ def main() -> None:
         case ["up", *arguments]:
             _up(bed, arguments)
         case ["down"]:
+            sharing.stop_keeping()
             bed.down()
         case ["load"]:
             bed.load_checkout()

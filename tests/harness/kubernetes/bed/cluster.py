@@ -6,6 +6,7 @@ can use a bed that another one has started. One bed runs for each cache director
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 import platform
@@ -18,7 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.kubernetes.bed import cgroups, images, loop_devices, network, oci, programs
-from harness.kubernetes.bed.cache import CACHE, CHECKOUT, locked
+from harness.kubernetes.bed.cache import CACHE, CHECKOUT, file_digest, locked
 from harness.kubernetes.bed.commands import (
     BedError,
     HopelessError,
@@ -157,6 +158,11 @@ class Bed:
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda node: self._load(node, wanted), self.nodes))
 
+    def matches_checkout(self) -> bool:
+        """Returns whether the checkout has the same images and chart as when the bed started."""
+        started_with = str(json.loads(SETTINGS.read_text())["checkout"])
+        return started_with == _checkout_digest(images.for_chart())
+
     def load_checkout(self) -> None:
         """Builds Curve's image again if the checkout has changed, and loads it."""
         self.load(*images.for_chart())
@@ -216,8 +222,14 @@ class Bed:
         shutil.rmtree(LOGS, ignore_errors=True)
         LOGS.mkdir()
         STATE.mkdir(0o700)
-        settings = {"ip_family": ip_family, "had_termination_log": _TERMINATION_LOG.exists()}
-        SETTINGS.write_text(json.dumps({**settings, "beta_apis": beta_apis, "nodes": nodes}))
+        settings = {
+            "ip_family": ip_family,
+            "had_termination_log": _TERMINATION_LOG.exists(),
+            "beta_apis": beta_apis,
+            "nodes": nodes,
+            "checkout": _checkout_digest(needed),
+        }
+        SETTINGS.write_text(json.dumps(settings))
         note("   starting the control plane")
         _CONTROL.start(nodes, ip_family)
         ready = ["get", "--raw=/readyz", "--request-timeout=10s"]
@@ -270,6 +282,13 @@ class Bed:
         if SETTINGS.exists() and not json.loads(SETTINGS.read_text())["had_termination_log"]:
             _TERMINATION_LOG.unlink(missing_ok=True)
         shutil.rmtree(STATE)
+
+
+def _checkout_digest(needed: Sequence[oci.Image]) -> str:
+    manifests = [(image.name, image.manifest) for image in needed]
+    files = sorted(path for path in Bed.chart.rglob("*") if path.is_file())
+    chart = [(str(file), file_digest(file)) for file in files if file.suffix != ".pyc"]
+    return hashlib.sha256(repr((manifests, chart)).encode()).hexdigest()
 
 
 def _stop(machines: Sequence[Machine]) -> None:

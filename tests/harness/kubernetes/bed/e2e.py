@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from harness.kubernetes.bed import e2e_programs, programs, snapshots
+from harness.kubernetes.bed import e2e_programs, programs, sharing, snapshots
 from harness.kubernetes.bed.cache import CACHE, CHECKOUT
 from harness.kubernetes.bed.cluster import Bed
 from harness.kubernetes.bed.commands import BedError
@@ -36,6 +36,7 @@ def run_suite(bed: Bed, ginkgo_arguments: Sequence[str]) -> bool:
     was_up = bed.is_up
     try:
         if was_up:
+            sharing.mark_used()
             bed.load_checkout()
         else:
             bed.up()
