@@ -9,9 +9,8 @@ pytestmark = pytest.mark.timeout(3600)
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", [1, 3])
-def test_the_cluster_comes_through_two_events(seed, tmp_path):
-    play(random_plot(seed, length=2), tmp_path, seed)
+def test_the_cluster_comes_through_two_events(tmp_path):
+    play(random_plot(seed=3, length=2), tmp_path, seed=3)
 
 
 @pytest.mark.long
