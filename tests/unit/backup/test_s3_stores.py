@@ -66,9 +66,6 @@ def proxy(minio, monkeypatch):
 
 def new_bucket(server, kind):
     bucket = server.new_bucket(ObjectLockEnabledForBucket=kind == "locked")
-    if kind == "versioned":
-        enabled = {"Status": "Enabled"}
-        server.client.put_bucket_versioning(Bucket=bucket, VersioningConfiguration=enabled)
     if kind == "locked":
         rule = {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 1}}
         lock = {"ObjectLockEnabled": "Enabled", "Rule": rule}
@@ -76,9 +73,7 @@ def new_bucket(server, kind):
     return bucket
 
 
-@pytest.mark.parametrize(
-    "kind", ["plain", pytest.param("versioned", marks=pytest.mark.long), "locked"]
-)
+@pytest.mark.parametrize("kind", ["plain", "locked"])  # a locked bucket is versioned too
 def test_a_chain_is_written_verified_and_deleted_in_any_order(server, kind):
     history = History(backup_target(server.url(f"{new_bucket(server, kind)}/a prefix")).url)
     places = [*range(40), *range(FAR - 10, FAR + 10)]
