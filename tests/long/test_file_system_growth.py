@@ -26,7 +26,9 @@ layouts = pytest.mark.parametrize("classic", [False, True], ids=["new", "classic
 
 
 def matrix(starts, ends):
-    pairs = [(start, end) for start in starts for end in (start + MIB, *ends) if end > start]
+    pairs = sorted(
+        {(start, end) for start in starts for end in (start + MIB, *ends) if end > start}
+    )
     names = [f"{start // MIB}MiB-{end // MIB}MiB" for start, end in pairs]
     return pytest.mark.parametrize("sizes", pairs, ids=names)
 
