@@ -9,6 +9,7 @@ CURVE_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cd "$CURVE_ROOT"
 CURVE_BUILD=${CURVE_BUILD:-$CURVE_ROOT/build}
 CURVE_VENV=${CURVE_VENV:-$CURVE_ROOT/.venv}
+CURVE_RECORDS=${CURVE_RECORDS:-$CURVE_ROOT/tests/records} # what test runs write for git to keep
 CURVE_JOBS=${CURVE_JOBS:-$(nproc)}
 # One name for the compiler in all builds, so that ccache knows what it has seen.
 export CC=${CC:-gcc} CXX=${CXX:-g++}

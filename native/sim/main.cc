@@ -3,7 +3,7 @@
 //   curve_sim --seeds N [--start S] [--jobs J] [--long] [--only replicas|spine]
 //   curve_sim --seed S [--trace[=all]] [--without FAULT] [--safety-ms N] [--clients N] ...
 //   curve_sim --minimize S [--only replicas|spine]
-//   curve_sim --mutant NAME --seeds N [--starts K]     (builds with CURVE_MUTANTS only)
+//   curve_sim --mutant NAME --seeds N [--start S]     (builds with CURVE_MUTANTS only)
 //
 // Exit code: 0 all seeds clean, 1 a seed failed (its number is printed), 2 bad arguments. With
 // --mutant: 0 when caught; with --minimize: 0 when the seed fails.
@@ -24,7 +24,6 @@ using curve::sim::Telling;
 
 struct Arguments {
   RunnerOptions runner;
-  uint64_t starts = 3;
   bool minimize = false;
   std::string mutant;
 };
@@ -39,7 +38,7 @@ int usage(const std::string& why) {
       "FAULT|transfers|fences|snapshots|loads|near]... "
       "[--safety-ms N] [--clients N] [--volumes N] [--depth N]\n"
       "       curve_sim --minimize S [--only replicas|spine]\n"
-      "       curve_sim --mutant NAME --seeds N [--starts K]\n",
+      "       curve_sim --mutant NAME --seeds N [--start S]\n",
       why.c_str());
   return 2;
 }
@@ -68,9 +67,6 @@ bool take_value(Arguments& arguments, std::string_view option, const char* value
     return runner.whole || runner.small;
   } else if (option == "--mutant") {
     arguments.mutant = text;
-  } else if (option == "--starts") {
-    arguments.starts = number;
-    return number != 0;
   } else {
     return curve::sim::take_change(runner.changes, option, value);
   }
@@ -109,5 +105,5 @@ int main(int count, char** values) {
   if (arguments.minimize) return curve::sim::minimize_seed(runner);
   if (arguments.mutant.empty() || runner.trace != Telling::kNothing)
     return curve::sim::run_seeds(runner);
-  return curve::sim::hunt_mutant(arguments.mutant, runner, arguments.starts);
+  return curve::sim::hunt_mutant(runner);
 }

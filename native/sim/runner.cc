@@ -141,42 +141,22 @@ int run_seeds(const RunnerOptions& options) {
   return worst;
 }
 
-int hunt_mutant(const std::string& name, const RunnerOptions& options, uint64_t starts) {
+int hunt_mutant(const RunnerOptions& options) {
   Trial* trial = make_trial();
   if (!trial) return 2;
-  std::vector<uint64_t> needed;
-  uint64_t missed = 0, reached = 0;
-  std::string how, where;
-  const auto begin = std::chrono::steady_clock::now();
   RunOptions run;
   run.changes = options.changes;
-  for (uint64_t i = 0; i < starts; ++i) {
-    run.seed = options.start + i * 100'000;
-    run_trial(chosen(options), run, options.seeds, trial);
-    missed += trial->clean;
-    reached += trial->reached;
-    needed.push_back(trial->clean ? options.seeds + 1 : trial->seeds);
-    if (!trial->clean && how.empty()) {
-      where = trial->simulation;
-      how = trial->failure;
-    }
-    if (missed > starts / 2) break;  // the median is known
+  run.seed = options.start;
+  run_trial(chosen(options), run, options.seeds, trial);
+  if (trial->clean) {
+    std::printf("%llu of %llu seeds met its place\n",
+                static_cast<unsigned long long>(trial->reached),
+                static_cast<unsigned long long>(trial->seeds));
+    return 1;
   }
-  std::sort(needed.begin(), needed.end());
-  const uint64_t median = needed[needed.size() / 2];
-  const bool caught = missed <= starts / 2 && median <= options.seeds;
-  std::string seeds;
-  for (uint64_t each : needed)
-    seeds += (seeds.empty() ? "" : ", ") +
-             (each > options.seeds ? "> " + std::to_string(options.seeds) : std::to_string(each));
-  if (!options.changes.theme.empty()) where += " " + options.changes.theme;
-  std::printf("| %s | %s | %s | %s |\n", name.c_str(),
-              caught ? (where + ": " + how.substr(0, how.find(':'))).c_str() : "**missed**",
-              caught ? std::to_string(median).c_str() : "", seeds.c_str());
-  std::fflush(stdout);
-  std::fprintf(stderr, "%s: %.0f s, %llu clean seeds met its place; %s\n", name.c_str(),
-               seconds_since(begin), static_cast<unsigned long long>(reached), how.c_str());
-  return caught ? 0 : 1;
+  std::printf("%llu %s: %s\n", static_cast<unsigned long long>(options.start + trial->seeds - 1),
+              trial->simulation, trial->checker().c_str());
+  return 0;
 }
 
 int minimize_seed(const RunnerOptions& options) {

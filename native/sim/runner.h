@@ -20,10 +20,9 @@ struct RunnerOptions {
 // 0: all clean; 1: a seed failed (printed, with the command that shows it again).
 int run_seeds(const RunnerOptions& options);
 
-// Searches from `starts` different seeds on, up to options.seeds each; a seed is one run of each
-// simulation chosen. Prints a row of a table: the checker that noticed it, the median of the seeds
-// that were needed, and how many from each start. 0: caught, from most starts.
-int hunt_mutant(const std::string& name, const RunnerOptions& options, uint64_t starts);
+// Runs seeds with the chosen mutant until one fails; a seed is one run of each simulation chosen.
+// 0: caught, and the printed line begins with that seed and names the checker.
+int hunt_mutant(const RunnerOptions& options);
 
 // minimize.h, of the seed options.start. 0: it fails.
 int minimize_seed(const RunnerOptions& options);
