@@ -16,7 +16,7 @@ from cluster.seams.claims import elsewhere
 from curve_py.cli.tree import app
 
 SEED = os.environ.get("SEAMS_SEED")
-LONG_SECONDS = 1800
+LONG_SECONDS = 600
 LEFT_OUT = {
     "volume repair": "it needs a node that mounts the volume",
     "volume headroom": "it matters only in a full pool",

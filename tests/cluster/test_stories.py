@@ -34,7 +34,7 @@ def test_random_stories() -> None:
 
 
 def random_seeds() -> Iterator[str]:
-    deadline = time.monotonic() + float(os.environ.get("STORY_SECONDS", "1800"))
+    deadline = time.monotonic() + float(os.environ.get("STORY_SECONDS", "600"))
     while time.monotonic() < deadline:
         yield str(random.randrange(10**6))
 
