@@ -60,6 +60,7 @@ def test_backups_are_deleted_in_any_order(history):
     assert [path.name for path in history.files()] == [MARKER]
 
 
+@pytest.mark.long
 def test_a_long_chain_sends_little_and_leaves_little_outdated_data(history):
     history.back_up(history.snapshot(range(128)))
     for number in range(40):  # it leaves one block in each pack of the first backup
@@ -99,6 +100,7 @@ def test_an_interrupted_backup_is_incomplete_and_resumes(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("victims", [["disk@s1"], ["disk@s2"], ["disk@s2", "disk@s1"]])
+@pytest.mark.long
 def test_a_deletion_at_any_step_of_a_backup_harms_nothing(tmp_path, victims):
     for step, history, _, second in at_each_step(tmp_path):
 
@@ -120,6 +122,7 @@ def test_a_deletion_at_any_step_of_a_backup_harms_nothing(tmp_path, victims):
             break
 
 
+@pytest.mark.long
 def test_a_chain_that_moves_on_at_any_step_of_a_deletion_stays_whole(tmp_path):
     for step, history, first, second in at_each_step(tmp_path):
         history.back_up(second)
@@ -136,6 +139,7 @@ def test_a_chain_that_moves_on_at_any_step_of_a_deletion_stays_whole(tmp_path):
         history.check(third)
 
 
+@pytest.mark.long
 def test_a_second_writer_at_any_step_of_the_same_backup_does_no_harm(tmp_path):
     for step, history, first, second in at_each_step(tmp_path):
         repository = history.hooked(step, lambda h=history: h.back_up(h.snapshots[1]))
@@ -442,6 +446,7 @@ BOMBS = {
 
 
 @pytest.mark.parametrize("bomb", BOMBS)
+@pytest.mark.long
 def test_manifests_that_unpack_to_much_take_little_memory_in_sum(history, bomb):
     # The ballast keeps the ratio of compression from giving the document away.
     ballast = b'{"ballast": "%s", ' % os.urandom(400_000).hex().encode()

@@ -19,6 +19,7 @@ def test_a_seed_repeats(first):
     assert traces(SEED) == first
 
 
+@pytest.mark.long
 def test_a_seed_repeats_in_a_process_with_other_hashes(first):
     hash_seed = "2" if os.environ.get("PYTHONHASHSEED") == "1" else "1"
     command = [*module_command("unit.metaserver.repeated_stories"), str(SEED)]
@@ -27,6 +28,7 @@ def test_a_seed_repeats_in_a_process_with_other_hashes(first):
         assert theirs == ours
 
 
+@pytest.mark.long
 def test_another_seed_tells_other_stories(first):
     for theirs, ours in zip(traces(SEED + 1), first, strict=True):
         assert theirs != ours

@@ -118,6 +118,7 @@ def test_damage_is_marked_in_exactly_the_backups_that_share_it(history, tmp_path
     assert states(history) == ["complete", "damaged", "complete", "complete"]
 
 
+@pytest.mark.long
 def test_damage_that_is_found_at_any_step_of_a_backup_is_not_passed_as_complete(tmp_path):
     for step, history, _, second in at_each_step(tmp_path):
         for pack in history.files("*.pack"):

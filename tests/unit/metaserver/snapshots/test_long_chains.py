@@ -86,6 +86,7 @@ async def test_without_space_nothing_is_flattened_and_snapshots_keep_their_room(
     await leader.clone("a", "more")
 
 
+@pytest.mark.long
 async def test_clones_in_the_trash_give_up_their_layers(leader):
     (pool,) = leader.state.pools.values()
     leader.state.pools[pool.pool_id] = replace(pool, settings=PoolSettings(trash_seconds=86400))
@@ -128,6 +129,7 @@ async def test_snapshots_warn_before_their_limit_also_under_a_new_leader(leader)
     await eventually_async(lambda: not warnings(leader))
 
 
+@pytest.mark.long
 async def test_a_schedule_that_keeps_many_warns_only_when_others_take_its_room(leader):
     volume = leader.state.find_volume("a", 0)
     leader.state.put_volume(replace(volume, schedules=(Schedule("often", 10, 250, 0),)))
