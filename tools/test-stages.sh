@@ -1,11 +1,8 @@
-# What each stage of tools/test does: the stage NAME is the function stage_NAME. tools/test sources
-# this file, and decides which stages run and when. A slow stage gets the name of one of its parts.
+# What each stage of CI does: the stage NAME is the function stage_NAME. tools/test sources this
+# file, and decides which stages run and when.
 # shellcheck shell=bash
 
-# shellcheck source=tools/test-parts.sh
-source tools/test-parts.sh
-
-results=$CURVE_BUILD/results
+results=${CURVE_RESULTS:-$CURVE_BUILD/results}
 bin=$CURVE_VENV/bin
 short_seeds=20
 
@@ -80,45 +77,6 @@ stage_native() {
   run_ctest "$CURVE_BUILD" native
 }
 
-stage_sanitize() {
-  # Without the fio engine (fio itself has no sanitizers) and without the deliberate bugs.
-  build_native "$CURVE_BUILD/sanitize" -DCURVE_SANITIZE=address,undefined -DCURVE_FIO_SOURCE=
-  [ "$1" = tests ] || return 0
-  run_ctest "$CURVE_BUILD/sanitize" sanitize --exclude-regex '^raft_mutants_test'
-}
-
-# The simulation alone with the sanitizers; the stage sanitize reuses its objects.
-stage_sanitize_sim() {
-  CURVE_TARGET=curve_sim build_native "$CURVE_BUILD/sanitize" \
-    -DCURVE_SANITIZE=address,undefined -DCURVE_FIO_SOURCE=
-  run_sim "$CURVE_BUILD/sanitize" "${SIM_SEEDS_SANITIZED:-10}" | tee "$results/sanitized"
-  same_runs "$results/sanitized"
-}
-
-# A seed is the same run with every compiler, its options and its memory: `curve_sim` prints a
-# digest of all that happened.
-same_runs() {
-  CURVE_TARGET=curve_sim build_native "$CURVE_BUILD"
-  "$CURVE_BUILD/native/sim/curve_sim" --seeds "${SIM_SEEDS_SANITIZED:-10}" --jobs "$CURVE_JOBS" \
-    >"$results/plain"
-  if diff <(grep -o 'digest .*' "$1" | sort) <(grep -o 'digest .*' "$results/plain" | sort); then
-    count 1 0 0
-  else
-    note "the sanitizers' build (<) and the other (>) made different runs of the same seeds"
-    count 0 1 0
-    return 1
-  fi
-}
-
-# Data races, in a build of its own: the other sanitizers do not go together with this one.
-stage_tsan() {
-  build_native "$CURVE_BUILD/tsan" -DCURVE_SANITIZE=thread -DCURVE_FIO_SOURCE=
-  [ "$1" = tests ] || return 0
-  # This sanitizer takes a child with the same memory (native/export/apart.h) for a fork.
-  run_ctest "$CURVE_BUILD/tsan" tsan --exclude-regex '^raft_mutants_test|\.LoopDevice'
-  run_sim "$CURVE_BUILD/tsan" "${SIM_SEEDS_SANITIZED:-10}"
-}
-
 # run_sim DIRECTORY SEEDS [OPTION...]: that many runs of each simulation; one that fails prints how
 # to reproduce it.
 run_sim() {
@@ -147,35 +105,11 @@ stage_sim() {
   return $status
 }
 
-stage_seeds() {
-  CURVE_TARGET=curve_sim build_native "$CURVE_BUILD"
-  run_sim "$CURVE_BUILD" $((${1#*-} - ${1%-*} + 1)) --start "${1%-*}"
-}
-
 # as_one_test COMMAND...: runs the command and counts it as one test.
 as_one_test() {
   local status=0
   "$@" || status=$?
   if [ $status -eq 0 ]; then count 1 0 0; else count 0 1 0; fi
-  return $status
-}
-
-stage_mutants() {
-  local names
-  mapfile -t names < <(awk -v part="$1" -v parts="$mutant_parts" \
-    '!/^#/ && NF && NR % parts + 1 == part { print $1 }' native/sim/mutants.txt)
-  as_one_test tools/sim --mutants "${names[@]}"
-}
-stage_models() { as_one_test tools/model; }
-
-stage_fuzz() {
-  local status=0
-  tools/fuzz --seconds "${FUZZ_SECONDS:-7}" || status=$?
-  if [ $status -eq 0 ]; then
-    count "$(find tests/fuzz -name '*_fuzz.cc' | wc -l)" 0 0
-  else
-    count 0 1 0
-  fi
   return $status
 }
 
@@ -266,86 +200,22 @@ stage_python() { run_pytest python 3 "${@/#/tests/}" -m "not system and not long
 
 # These tests mostly wait, so it takes six to keep two cores busy. More would need too much disk.
 stage_python_system() {
-  local folders=("${@%-system}")
+  local folders=("${@%-system}") tests
+  tests=$(exec_slow_tests ci-tests "${folders[@]}")
+  mapfile -t tests <<<"$tests"
   install_programs_for "${folders[@]}"
-  run_pytest python-system $((CURVE_JOBS < 2 ? 3 : 6)) "${folders[@]/#/tests/}" \
-    -m "system and not long"
+  run_pytest python-system $((CURVE_JOBS < 2 ? 3 : 6)) "${tests[@]}" -m "system and not long"
 }
 
-# install_as_users_do VENV: the wheel, with the dependencies that pip chooses today. The tools of
-# the tests come afterwards, and may change none of them.
-install_as_users_do() {
-  local pip=("$1/bin/python" -m pip --quiet --disable-pip-version-check) wheel tools unbounded
-  rm -rf "$1"
-  "$bin/python" -m venv "$1"
-  "$bin/python" -m pip --quiet --disable-pip-version-check \
-    wheel "${CURVE_PIP_BUILD[@]}" --wheel-dir "$1" .
-  wheel=$(echo "$1"/curve-*.whl)
-  "${pip[@]}" install "${wheel}[kubernetes]"
-  if [ -n "${UNBOUNDED:-}" ]; then
-    mapfile -t unbounded < <(list_requirements kubernetes | sed -n 's/,<.*//p')
-    "${pip[@]}" install --upgrade --no-warn-conflicts "${unbounded[@]}"
-  fi
-  "$1/bin/python" -m pip freeze --exclude curve >"$results/newest.txt"
-  mapfile -t tools < <(list_requirements dev | grep -E '^(pytest|hypothesis|httpx)')
-  "${pip[@]}" install --no-warn-conflicts --constraint "$results/newest.txt" "${tools[@]}"
-  note "   newer than the pins: $(grep -vixFf tools/constraints.txt "$results/newest.txt" | xargs)"
-}
-
-stage_newest() {
-  local status=0
-  install_as_users_do "$CURVE_BUILD/newest"
-  bin=$CURVE_BUILD/newest/bin
-  run_pytest newest 3 tests/basic tests/unit/{metaserver,client,service,cli} \
-    tests/cluster/test_{terminal,completion}.py -m "not long" || status=$?
-  PATH=$bin:/usr/sbin:/sbin:$PATH CURVE_BUILD=$CURVE_BUILD \
-    as_one_test "$bin/python" -P tools/quickstart_steps.py --check || status=$?
-  return $status
-}
-
-# Here every server is executed and does its own imports, as it does for users.
-stage_long() {
-  local files
-  mapfile -t files < <(long_files "$1")
-  tools/install-deps openjdk-17-jre-headless
-  install_conda_program postgres postgresql=17
-  install_programs_for "${long_folders[@]}"
-  export TEST_FORKS=0
-  [[ $1 != *-* ]] || files+=(-m long)
-  run_pytest "long-$1" 3 "${files[@]}"
-}
-
-stage_vm() {
-  local guest=${1#newest-} options=()
-  [ "$guest" = "$1" ] || options+=(--newest)
-  [ "$guest" = nbd ] || options+=("--${guest%:*}")
-  [[ $guest != *:* ]] || options+=(-k "test_${guest#*:}.py")
-  as_one_test tools/vm-test "${options[@]}"
-}
-
-stage_aarch64() {
-  if [ "$(uname -m)" = x86_64 ] && is_debian_12; then
-    as_one_test tools/aarch64 "$1"
-  else
-    note "skipped: the cross-build needs Debian 12 on x86-64"
-    count 0 0 1
-  fi
-}
-
-stage_kubernetes() {
-  local status=0
-  tools/kubernetes test --quiet --junitxml="$results/kubernetes-$1.xml" \
-    "tests/kubernetes/test_$1.py" || status=$?
-  count_report "kubernetes-$1" || status=$?
-  return $status
-}
-
+# stage_prepare [fio] [sim]: installs the dependencies. pip uses one core and waits for downloads,
+# so the other core meanwhile builds what is named. The package takes the simulation's libraries
+# from ccache.
 stage_prepare() {
   tools/install-deps fio # for the benchmark as an installed package runs it
-  # pip uses one core, and both wait for downloads.
   local status=0
   install_requirements dev &
-  tools/fetch-fio || status=$?
+  [[ $* != *fio* ]] || tools/fetch-fio || status=$?
+  [[ $* != *sim* ]] || CURVE_TARGET=curve_sim build_native || status=$?
   wait $!
   return $status
 }

@@ -27,7 +27,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [sanitize-sim, sanitize, fuzz, tsan, seeds, mutants, models, long, vm, aarch64, kubernetes]
+        stage: [long, seeds, sanitize-sim, sanitize, tsan, mutants, vm, kubernetes, newest, models, fuzz, aarch64]
     uses: ./.github/workflows/run.yml
     with:
       command: tools/test --only ${{ matrix.stage }}

@@ -84,6 +84,8 @@ jobs:
           name: ${{ inputs.artifact }}
           path: |
             build/results
+            build/parts
+            tests/records
             dist
           if-no-files-found: ignore
           retention-days: 14

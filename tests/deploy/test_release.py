@@ -37,7 +37,7 @@ def run(tmp_path):
     )
     run(f"""
         echo 0.1.0 0366fcb >tools/releases.txt
-        echo 'echo "$@" >build/tested' | install /dev/stdin tools/test
+        echo 'echo "$@" >>build/tested' | install /dev/stdin tools/test
         mkdir -p build/bin && ln -s {shlex.quote(str(BUILD))}/bin/{{helm,.helm}} build/bin
         git init -qb main && git config user.name Test && git config user.email test@localhost
         git add . && git commit -qm Start
@@ -49,10 +49,9 @@ def test_this_checkout_names_one_version():
     assert subprocess.run([ROOT / "tools/release", "check"]).returncode == 0
 
 
-@pytest.mark.parametrize(("option", "tested"), [("", "--all"), ("--tested", "")])
-def test_the_tag_is_on_a_commit_with_a_dated_changelog(run, option, tested):
-    run(f"touch build/tested && tools/release tag {option}")
-    assert run("cat build/tested") == tested
+def test_the_tag_is_on_a_commit_with_a_dated_changelog(run):
+    run("tools/release tag")
+    assert run("cat build/tested") == "--check-release\n--system"
     assert run("git describe --dirty") == f"v{VERSION}"
     assert re.match(rf"## {VERSION} \(\d{{4}}-\d\d-\d\d\)\n", run("git show HEAD:CHANGELOG.md"))
     assert "exists already" in run("tools/release tag", fails=True)
@@ -69,8 +68,9 @@ def test_the_tag_is_on_a_commit_with_a_dated_changelog(run, option, tested):
         ("sed -i 's/- News/### News/' CHANGELOG.md", "then only Security"),
         ("sed -i '/^appVersion/s/ .*/ 0.1.0/' deploy/helm/curve/Chart.yaml", "Chart.yaml"),
         ("echo REGISTRY/curve:0.1.0 >>README.md", "README.md"),
-        ("echo false >tools/test", "failed in: all tests"),
-        ("echo git commit --allow-empty -m Untested >tools/test", "has moved"),
+        ("echo 'test $1 != --check-release' >tools/test", "the ledger lacks"),
+        ("echo 'test $1 != --system' >tools/test", "failed in: the tests of CI"),
+        ("echo 'test $1 != --system || git commit --allow-empty -m New' >tools/test", "has moved"),
     ],
 )
 def test_a_checkout_that_is_not_ready_is_not_tagged(run, change, cause):
@@ -106,7 +106,7 @@ def test_the_next_version_reaches_every_copy_but_not_the_history(run):
 def test_a_wrong_command_changes_nothing(run):
     for words, cause in {
         "": "--help",
-        "tag --force": "--help",
+        "tag --tested": "--help",
         "begin": "--help",
         "build msi": "no part msi",
         "record": "not tagged",

@@ -1,18 +1,18 @@
 """What actionlint cannot know about the GitHub workflows."""
 
 import os
-import re
 import subprocess
 
 import pytest
 import yaml
 from harness.paths import ROOT
 
+from slow_tests.catalog import STAGES
+
 
 def test_the_nightly_run_has_every_stage_that_ci_leaves_out():
-    [stages] = re.findall(r"(?m)^slow=\(([^)]*)\)", (ROOT / "tools/test").read_text())
     nightly = yaml.safe_load((ROOT / ".github/workflows/nightly.yml").read_text())
-    assert nightly["jobs"]["slow"]["strategy"]["matrix"]["stage"] == stages.split()
+    assert nightly["jobs"]["slow"]["strategy"]["matrix"]["stage"] == list(STAGES)
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,6 @@
 """PostgreSQL with its data and its WAL on two mounted volumes.
 
-`tools/test long` installs it. It refuses to run as root, so it runs in a user namespace in which
+the stage `long` of tools/test installs it. It refuses to run as root, so it runs in a user namespace in which
 root has another name. It listens only on a socket in the test's directory.
 """
 
@@ -24,7 +24,7 @@ class Postgres:
 
     def __init__(self, data: Path, wal: Path, home: Path):
         link = Path(os.environ.get("CURVE_BUILD", "build")) / "bin/postgres"
-        assert link.exists(), "no PostgreSQL: `tools/test long` installs it"
+        assert link.exists(), "no PostgreSQL: the stage `long` of tools/test installs it"
         self._programs = link.resolve().parent
         self.data, self.wal, self.log = data / "data", wal / "wal", home / "postgres.log"
         self._home = home

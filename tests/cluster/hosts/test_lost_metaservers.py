@@ -92,7 +92,7 @@ def test_one_command_for_each_metaserver_and_one_for_the_restore(machines, tmp_p
 
 def postgres(command):
     link = Path(os.environ.get("CURVE_BUILD", "build")) / "bin/postgres"
-    assert link.exists(), "no PostgreSQL: `tools/test long` installs it"
+    assert link.exists(), "no PostgreSQL: the stage `long` of tools/test installs it"
     settings = f"PATH={link.resolve().parent}:$PATH PGHOST=/tmp PGDATA=/srv/pg PGDATABASE=postgres"
     return f"cd / && env {settings} setpriv --reuid=nobody --regid=nogroup --clear-groups {command}"
 

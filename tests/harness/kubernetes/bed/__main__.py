@@ -51,6 +51,8 @@ def main() -> None:
         case ["down"]:
             sharing.stop_keeping()
             bed.down()
+        case ["is-up"]:
+            sys.exit(0 if bed.is_up else 1)
         case ["load"]:
             bed.load_checkout()
         case ["e2e", *arguments]:
