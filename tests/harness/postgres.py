@@ -1,7 +1,7 @@
 """PostgreSQL with its data and its WAL on two mounted volumes.
 
-the stage `long` of tools/test installs it. It refuses to run as root, so it runs in a user namespace in which
-root has another name. It listens only on a socket in the test's directory.
+The stage `long` of tools/test installs it. It refuses to run as root, so it runs in a user
+namespace in which root has another name. It listens only on a socket in the test's directory.
 """
 
 import contextlib
