@@ -112,7 +112,7 @@ struct ReplyBody {
   uint16_t code = 0;  // curve::Code
   uint16_t flags = 0;
   // kBlockStatus, kChanged: in this copyset, so many chunks from the requested one on have no bit
-  // set. kZero: so many need no discard any more; stores up to 0.5.0 always say 0.
+  // set. kZero: so many need no discard any more.
   uint32_t empty_chunks = 0;
   uint64_t term = 0;  // of the answering replica (kOk, kNotLeader, kWrongTerm, kProbe); also on kOk
                       // of a probe: it leads

@@ -183,7 +183,7 @@ class StorePeer final : public RaftPeer {
   void sync_request() {
     copyset::SyncRequestBody body;
     body.kind = static_cast<uint8_t>(in_.byte() % 5);
-    body.ranges = in_.byte() & 1;
+    body.reserved = in_.byte() & 1;
     body.cursor = static_cast<uint32_t>(in_.near(0));
     body.copyset = choose_group();
     const raft::Group* raft = cluster_.group(body.copyset);

@@ -32,8 +32,8 @@ enum class SyncSectors : uint8_t {
 
 struct SyncRequestBody {
   uint8_t kind = 0;
-  uint8_t ranges = 1;   // always; release 0.5.0 reads it
-  uint8_t sectors = 1;  // a SyncSectors; kBegin: kChanged, which release 0.5.0 reads
+  uint8_t reserved = 0;
+  uint8_t sectors = 1;  // a SyncSectors, which matters only for kBlock
   // kBlock: for a lost page (page_refills.h), and not for a backfill. Any replica answers that is
   // in the term `commit` and has applied `applied`.
   uint8_t for_lost_page = 0;
@@ -59,7 +59,7 @@ struct SyncReplyBody {
   static constexpr uint8_t kPackedPayload = 1;  // in every answer to kBlock but a refusal
   static constexpr uint8_t kPackedBlock = 2;    // the source keeps the block in cells
   static constexpr uint8_t kClientsSlowed = 4;  // those of the source; see budget.h
-  static constexpr uint8_t kForLostPage = 8;    // also in a refusal; releases before 0.6.0 lack it
+  static constexpr uint8_t kForLostPage = 8;    // also in a refusal; only release 0.6.0 reads it
 
   uint8_t kind = 0;
   uint8_t flags = 0;

@@ -55,7 +55,6 @@ struct PageRefills::Refill {
   Index oldest = 0, newest = 0;  // the content is of indexes in this range
   std::vector<StoreId> peers;    // that this round has yet to ask
   StoreId source;                // none: the page is given up
-  StoreId old_peer;              // the first of this round whose release answers only backfills
   uint64_t tag = 0;
   uint64_t due_ns = 0, pause_ns = kRefillTickNs, hand_over_ns = 0;
   std::map<uint32_t, Block> blocks;  // by their place in the page
@@ -64,14 +63,12 @@ struct PageRefills::Refill {
 };
 
 PageRefills::PageRefills(const Store& store, const Copysets& copysets, Repair& repair, Space& space,
-                         Flusher& flusher, BackfillTargets& backfills,
-                         std::function<void()> on_lost)
+                         Flusher& flusher, std::function<void()> on_lost)
     : store_(store),
       copysets_(copysets),
       repair_(repair),
       space_(space),
       flusher_(flusher),
-      backfills_(backfills),
       on_lost_(std::move(on_lost)) {
   bind_timer<&PageRefills::tick>(timer_, this);
 }
@@ -185,7 +182,7 @@ void PageRefills::advance(Refill& refill, Copyset& copyset) {
   }
   if (refill.is_void || !is_due) return;
   // The content has waited for space, or for a log that stands still. Other pages get a turn.
-  hand_over(refill, copyset, refill.source);
+  hand_over(refill, copyset);
   if (refill.writes != 0 || running_ < kRunningRefillsMax) return;
   refill.blocks.clear();
   refill.phase = Refill::Phase::kPausing;
@@ -198,7 +195,6 @@ void PageRefills::advance(Refill& refill, Copyset& copyset) {
 void PageRefills::begin_round(Refill& refill, const Copyset& copyset) {
   const raft::Group& raft = copyset.raft();
   refill.peers.clear();
-  refill.old_peer = {};
   for (const raft::Member& member : std::span(raft.config().members).first(raft.config().count))
     if (member.store != store_.id) refill.peers.push_back(member.store);
   std::stable_partition(refill.peers.begin(), refill.peers.end(),
@@ -247,7 +243,7 @@ bool PageRefills::take_block(Refill& refill, wire::Frame& frame) {
   base::Reader reader(frame.body);
   const auto reply = reader.get<SyncReplyBody>();
   if (!reader.ok()) return false;
-  if (reply.code != 0 || !(reply.flags & SyncReplyBody::kForLostPage)) {
+  if (reply.code != 0) {
     refused(refill, reply);
     return true;
   }
@@ -284,8 +280,6 @@ bool PageRefills::take_block(Refill& refill, wire::Frame& frame) {
 void PageRefills::refused(Refill& refill, const SyncReplyBody& reply) {
   ++refill.tag;
   refill.due_ns = 0;
-  if (!(reply.flags & SyncReplyBody::kForLostPage) && refill.old_peer.is_none())
-    refill.old_peer = refill.source;
   const uint16_t failed = static_cast<Code>(reply.code) == Code::kCorrupt ? UINT16_MAX : 0;
   for (uint32_t slot = 0; slot < blocks_of_page(refill.page); ++slot) {
     repair_.unreadable().peer_answered(place_in(refill.page, slot), refill.source, wire::kNumberMax,
@@ -306,13 +300,8 @@ void PageRefills::nobody_supplied(Refill& refill, Copyset& copyset) {
     for (uint32_t sector = 1; sector < kSectorsPerBlock; ++sector)
       repair_.unreadable().failed_here(place, sector, true);
   }
+  if (!copyset.is_led_here()) return;
   const raft::Group& raft = copyset.raft();
-  if (!copyset.is_led_here()) {
-    if (!refill.old_peer.is_none() && refill.old_peer == raft.leader())
-      backfills_.offered(copyset, raft.leader());
-    return;
-  }
-  hand_over(refill, copyset, refill.old_peer);
   // A sole replica need not wait, and so keeps the writes that are still in its log.
   const bool is_alone = raft.config().count == 1 && raft.config_index() <= raft.commit();
   if (is_alone || repair_.unreadable().lost(place_in(refill.page, 0)) != 0 ||
@@ -321,10 +310,10 @@ void PageRefills::nobody_supplied(Refill& refill, Copyset& copyset) {
 }
 
 // A peer that has the page can serve it while this replica cannot.
-void PageRefills::hand_over(Refill& refill, Copyset& copyset, const StoreId& peer) {
+void PageRefills::hand_over(Refill& refill, Copyset& copyset) {
   const uint64_t now = store_.now_ns();
-  if (peer.is_none() || !copyset.is_led_here() || now < refill.hand_over_ns) return;
-  if (copyset.raft().transfer_to(peer, now) == Code::kOk)
+  if (refill.source.is_none() || !copyset.is_led_here() || now < refill.hand_over_ns) return;
+  if (copyset.raft().transfer_to(refill.source, now) == Code::kOk)
     refill.hand_over_ns = now + kRefillHandOverNs;
 }
 

@@ -20,7 +20,7 @@ namespace curve::copyset {
 class PageRefills {
  public:
   PageRefills(const Store& store, const Copysets& copysets, Repair& repair, Space& space,
-              Flusher& flusher, BackfillTargets& backfills, std::function<void()> on_lost);
+              Flusher& flusher, std::function<void()> on_lost);
   ~PageRefills();
 
   void poll();  // each turn
@@ -43,7 +43,7 @@ class PageRefills {
   void give_up(Refill& refill);
   void write_blocks(Refill& refill);
   void finish(Refill& refill, Copyset& copyset);
-  void hand_over(Refill& refill, Copyset& copyset, const StoreId& peer);
+  void hand_over(Refill& refill, Copyset& copyset);
   void end(Refill& refill);
   bool is_outdated(const Refill& refill, const Copyset& copyset) const;
   Copyset* owner_of(const chunkstore::PageId& page) const;
@@ -53,7 +53,6 @@ class PageRefills {
   Repair& repair_;
   Space& space_;
   Flusher& flusher_;
-  BackfillTargets& backfills_;
   const std::function<void()> on_lost_;  // runs once for each page
   std::map<chunkstore::PageId, std::unique_ptr<Refill>> refills_;
   chunkstore::PageId cursor_;  // in the store's lost pages

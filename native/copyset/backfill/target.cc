@@ -237,8 +237,8 @@ void BackfillTarget::send(SyncKind kind, const Want& want) {
   body.volume = want.chunk.volume;
   body.chunk = want.chunk.chunk;
   body.block = want.block;
-  const bool by_sector = want.only_changed || kind == SyncKind::kBegin;
-  body.sectors = static_cast<uint8_t>(by_sector ? SyncSectors::kChanged : SyncSectors::kAll);
+  body.sectors =
+      static_cast<uint8_t>(want.only_changed ? SyncSectors::kChanged : SyncSectors::kAll);
   if (kind == SyncKind::kBegin) {
     body.applied = plan_.unchanged_since();
     body.commit = copyset_.raft().commit();
