@@ -117,9 +117,7 @@ class AdminServicer(ChunkserverAdminServicer):
             *(self._store.delete_volume(volume_id, list(copyset_ids)) for volume_id in volume_ids)
         )
         applied = set(copyset_ids).intersection(*(done.applied for done in each))
-        outcome = self._outcome(CopysetsDone(0, sorted(applied), sorted({*copyset_ids} - applied)))
-        outcome.more_volume_count = len(request.more_volume_ids)
-        return outcome
+        return self._outcome(CopysetsDone(0, sorted(applied), sorted({*copyset_ids} - applied)))
 
     async def ChangeIds(self, request: pb.ChangeIdsRequest, _: Any) -> pb.CopysetOutcome:
         self._check(request.header, request.store_id)

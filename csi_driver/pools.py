@@ -31,7 +31,7 @@ class PoolView:
         if self.disk_free_bytes is None:
             raise unavailable(
                 f"The free space of pool '{self.name}' is not known yet, because the leading "
-                "metaserver was just elected or awaits its upgrade. Try again."
+                "metaserver was just elected. Try again."
             )
         return self.disk_free_bytes
 

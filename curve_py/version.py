@@ -1,7 +1,7 @@
 """The version of the running program. The builds read it here, and tools/release raises it."""
 
 VERSION = "0.7.0"
-FLOOR_VERSION = "0.5.0"  # the oldest release whose programs work with this one
+FLOOR_VERSION = "0.6.0"  # the oldest release whose programs work with this one
 
 
 def release_of(version: str) -> tuple[int, ...]:

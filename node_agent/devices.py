@@ -115,8 +115,6 @@ class Devices:
             )
         if volume.is_snapshot:
             request.read_only, request.shared = True, False
-        if not request.HasField("raw"):  # a CSI plugin before version 0.6.0 checks that itself
-            request.raw = request.published
         # No metaserver sees a request for a volume that has its device already.
         if ENCRYPTED_LABEL in volume.labels.items() and not request.raw:
             raise encrypted_refusal(volume.name)

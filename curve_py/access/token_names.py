@@ -18,7 +18,7 @@ def is_token_name(name: str) -> bool:
 
 
 def maker_of(token_id: str) -> str:
-    """Empty for a token of version 0.5.0 or older."""
+    """Empty if the id names none. The metaservers refuse such a token."""
     return next((word for word in token_id.split(".") if word.startswith("by-")), "")
 
 

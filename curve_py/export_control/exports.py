@@ -208,7 +208,6 @@ class Exports:
         request: dict[str, Any] = {"verb": "add", "volume": volume, "mode": mode}
         request |= {"steal": steal, "raw": raw, "migrate": migrate, "options": options}
         request |= asdict(access)
-        request["refuse_when_attached"] = migrate or not steal  # version 0.5.0 knows only this
         if nvme:
             address = NVME_PREFIX + address
         name = self.name_of(address)

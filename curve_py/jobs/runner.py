@@ -73,7 +73,6 @@ class JobRunner:
             reports=[job.report() for job in self._jobs.values()],
             backups_max=self._backups_max,
             local_transfer_id=self._local_transfer_id,
-            reads_all_images=True,
             moves_max=_MOVES_MAX,
             leaving=leaving,
         )

@@ -167,20 +167,18 @@ class CopysetLeaderHint(_message.Message):
     def __init__(self, copyset_id: _Optional[int] = ..., leader_store_id: _Optional[bytes] = ...) -> None: ...
 
 class CopysetOutcome(_message.Message):
-    __slots__ = ("applied_copyset_ids", "not_leader", "no_space_copyset_ids", "refused_copyset_ids", "working_copyset_ids", "more_volume_count")
+    __slots__ = ("applied_copyset_ids", "not_leader", "no_space_copyset_ids", "refused_copyset_ids", "working_copyset_ids")
     APPLIED_COPYSET_IDS_FIELD_NUMBER: _ClassVar[int]
     NOT_LEADER_FIELD_NUMBER: _ClassVar[int]
     NO_SPACE_COPYSET_IDS_FIELD_NUMBER: _ClassVar[int]
     REFUSED_COPYSET_IDS_FIELD_NUMBER: _ClassVar[int]
     WORKING_COPYSET_IDS_FIELD_NUMBER: _ClassVar[int]
-    MORE_VOLUME_COUNT_FIELD_NUMBER: _ClassVar[int]
     applied_copyset_ids: _containers.RepeatedScalarFieldContainer[int]
     not_leader: _containers.RepeatedCompositeFieldContainer[CopysetLeaderHint]
     no_space_copyset_ids: _containers.RepeatedScalarFieldContainer[int]
     refused_copyset_ids: _containers.RepeatedScalarFieldContainer[int]
     working_copyset_ids: _containers.RepeatedScalarFieldContainer[int]
-    more_volume_count: int
-    def __init__(self, applied_copyset_ids: _Optional[_Iterable[int]] = ..., not_leader: _Optional[_Iterable[_Union[CopysetLeaderHint, _Mapping]]] = ..., no_space_copyset_ids: _Optional[_Iterable[int]] = ..., refused_copyset_ids: _Optional[_Iterable[int]] = ..., working_copyset_ids: _Optional[_Iterable[int]] = ..., more_volume_count: _Optional[int] = ...) -> None: ...
+    def __init__(self, applied_copyset_ids: _Optional[_Iterable[int]] = ..., not_leader: _Optional[_Iterable[_Union[CopysetLeaderHint, _Mapping]]] = ..., no_space_copyset_ids: _Optional[_Iterable[int]] = ..., refused_copyset_ids: _Optional[_Iterable[int]] = ..., working_copyset_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class AskForHeartbeatRequest(_message.Message):
     __slots__ = ("header", "store_id")

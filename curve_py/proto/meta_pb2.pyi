@@ -336,7 +336,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class ClusterStatus(_message.Message):
-    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "near_limits", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "features_automatic", "copies", "stalls", "long_migrations", "troubled_mirrors", "store_lags", "log_awaits_enable", "clock_doubt", "losses", "operator_report", "policy_troubles", "device_troubles", "silent_exporters", "crash_loops", "former_metaserver_count", "shared_disks", "clock_skews", "unreadable", "metadata_copy_trouble")
+    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "near_limits", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "copies", "stalls", "long_migrations", "troubled_mirrors", "store_lags", "log_awaits_enable", "clock_doubt", "losses", "operator_report", "policy_troubles", "device_troubles", "silent_exporters", "crash_loops", "former_metaserver_count", "shared_disks", "clock_skews", "unreadable", "metadata_copy_trouble")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     CHUNKSERVERS_FIELD_NUMBER: _ClassVar[int]
@@ -363,7 +363,6 @@ class ClusterStatus(_message.Message):
     TRANSFERS_FIELD_NUMBER: _ClassVar[int]
     FOREIGN_CHUNKSERVERS_FIELD_NUMBER: _ClassVar[int]
     METADATA_REVERTED_FIELD_NUMBER: _ClassVar[int]
-    FEATURES_AUTOMATIC_FIELD_NUMBER: _ClassVar[int]
     COPIES_FIELD_NUMBER: _ClassVar[int]
     STALLS_FIELD_NUMBER: _ClassVar[int]
     LONG_MIGRATIONS_FIELD_NUMBER: _ClassVar[int]
@@ -408,7 +407,6 @@ class ClusterStatus(_message.Message):
     transfers: _transfer_pb2.TransferSummary
     foreign_chunkservers: _containers.RepeatedScalarFieldContainer[str]
     metadata_reverted: bool
-    features_automatic: int
     copies: _containers.RepeatedCompositeFieldContainer[ServiceCopy]
     stalls: _containers.RepeatedCompositeFieldContainer[VolumeStall]
     long_migrations: _containers.RepeatedScalarFieldContainer[str]
@@ -427,7 +425,7 @@ class ClusterStatus(_message.Message):
     clock_skews: _containers.RepeatedCompositeFieldContainer[_health_pb2.ClockSkew]
     unreadable: _containers.RepeatedCompositeFieldContainer[UnreadableSectors]
     metadata_copy_trouble: str
-    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., near_limits: _Optional[_Iterable[_Union[NearLimit, _Mapping]]] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., features_automatic: _Optional[int] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ..., stalls: _Optional[_Iterable[_Union[VolumeStall, _Mapping]]] = ..., long_migrations: _Optional[_Iterable[str]] = ..., troubled_mirrors: _Optional[_Iterable[_Union[_mirror_pb2.Mirror, _Mapping]]] = ..., store_lags: _Optional[_Iterable[_Union[_health_pb2.StoreLag, _Mapping]]] = ..., log_awaits_enable: _Optional[bool] = ..., clock_doubt: _Optional[str] = ..., losses: _Optional[_Union[LossSummary, _Mapping]] = ..., operator_report: _Optional[_Union[_health_pb2.OperatorReport, _Mapping]] = ..., policy_troubles: _Optional[_Iterable[_Union[_policy_pb2.PolicyTrouble, _Mapping]]] = ..., device_troubles: _Optional[_Iterable[_Union[_health_pb2.DeviceTrouble, _Mapping]]] = ..., silent_exporters: _Optional[_Iterable[_Union[_health_pb2.SilentExporter, _Mapping]]] = ..., crash_loops: _Optional[_Iterable[_Union[_health_pb2.CrashLoop, _Mapping]]] = ..., former_metaserver_count: _Optional[int] = ..., shared_disks: _Optional[_Iterable[_Union[SharedDisks, _Mapping]]] = ..., clock_skews: _Optional[_Iterable[_Union[_health_pb2.ClockSkew, _Mapping]]] = ..., unreadable: _Optional[_Iterable[_Union[UnreadableSectors, _Mapping]]] = ..., metadata_copy_trouble: _Optional[str] = ...) -> None: ...
+    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., near_limits: _Optional[_Iterable[_Union[NearLimit, _Mapping]]] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ..., stalls: _Optional[_Iterable[_Union[VolumeStall, _Mapping]]] = ..., long_migrations: _Optional[_Iterable[str]] = ..., troubled_mirrors: _Optional[_Iterable[_Union[_mirror_pb2.Mirror, _Mapping]]] = ..., store_lags: _Optional[_Iterable[_Union[_health_pb2.StoreLag, _Mapping]]] = ..., log_awaits_enable: _Optional[bool] = ..., clock_doubt: _Optional[str] = ..., losses: _Optional[_Union[LossSummary, _Mapping]] = ..., operator_report: _Optional[_Union[_health_pb2.OperatorReport, _Mapping]] = ..., policy_troubles: _Optional[_Iterable[_Union[_policy_pb2.PolicyTrouble, _Mapping]]] = ..., device_troubles: _Optional[_Iterable[_Union[_health_pb2.DeviceTrouble, _Mapping]]] = ..., silent_exporters: _Optional[_Iterable[_Union[_health_pb2.SilentExporter, _Mapping]]] = ..., crash_loops: _Optional[_Iterable[_Union[_health_pb2.CrashLoop, _Mapping]]] = ..., former_metaserver_count: _Optional[int] = ..., shared_disks: _Optional[_Iterable[_Union[SharedDisks, _Mapping]]] = ..., clock_skews: _Optional[_Iterable[_Union[_health_pb2.ClockSkew, _Mapping]]] = ..., unreadable: _Optional[_Iterable[_Union[UnreadableSectors, _Mapping]]] = ..., metadata_copy_trouble: _Optional[str] = ...) -> None: ...
 
 class UnreadableSectors(_message.Message):
     __slots__ = ("name", "is_snapshot", "is_hidden", "is_trashed", "lost", "ranges", "awaited_store_ids", "heir_id")
@@ -1062,20 +1060,18 @@ class LossSummary(_message.Message):
         store_ids: _containers.RepeatedScalarFieldContainer[bytes]
         def __init__(self, pool_id: _Optional[int] = ..., copyset_count: _Optional[int] = ..., store_ids: _Optional[_Iterable[bytes]] = ...) -> None: ...
     class BlockedCopysets(_message.Message):
-        __slots__ = ("pool_id", "copyset_count", "full_store_ids", "silent_store_ids", "needs_order", "needs_feature")
+        __slots__ = ("pool_id", "copyset_count", "full_store_ids", "silent_store_ids", "needs_order")
         POOL_ID_FIELD_NUMBER: _ClassVar[int]
         COPYSET_COUNT_FIELD_NUMBER: _ClassVar[int]
         FULL_STORE_IDS_FIELD_NUMBER: _ClassVar[int]
         SILENT_STORE_IDS_FIELD_NUMBER: _ClassVar[int]
         NEEDS_ORDER_FIELD_NUMBER: _ClassVar[int]
-        NEEDS_FEATURE_FIELD_NUMBER: _ClassVar[int]
         pool_id: int
         copyset_count: int
         full_store_ids: _containers.RepeatedScalarFieldContainer[bytes]
         silent_store_ids: _containers.RepeatedScalarFieldContainer[bytes]
         needs_order: bool
-        needs_feature: bool
-        def __init__(self, pool_id: _Optional[int] = ..., copyset_count: _Optional[int] = ..., full_store_ids: _Optional[_Iterable[bytes]] = ..., silent_store_ids: _Optional[_Iterable[bytes]] = ..., needs_order: _Optional[bool] = ..., needs_feature: _Optional[bool] = ...) -> None: ...
+        def __init__(self, pool_id: _Optional[int] = ..., copyset_count: _Optional[int] = ..., full_store_ids: _Optional[_Iterable[bytes]] = ..., silent_store_ids: _Optional[_Iterable[bytes]] = ..., needs_order: _Optional[bool] = ...) -> None: ...
     LOST_FIELD_NUMBER: _ClassVar[int]
     IRREPLACEABLE_STORE_IDS_FIELD_NUMBER: _ClassVar[int]
     AWAITED_STORE_IDS_FIELD_NUMBER: _ClassVar[int]
@@ -1741,13 +1737,12 @@ class VolumeConditions(_message.Message):
     def __init__(self, volumes: _Optional[_Iterable[_Union[VolumeCondition, _Mapping]]] = ...) -> None: ...
 
 class AttachVolumeRequest(_message.Message):
-    __slots__ = ("header", "name", "volume_id", "mode", "holder", "refuse_when_attached", "node_id", "published", "continues_attachment_id", "continues_epoch", "gateway", "gateway_generation", "migrate", "knows_sector_size", "knows_exact_size", "host", "zone", "steal", "raw", "ended_attachment_ids", "follows_moves")
+    __slots__ = ("header", "name", "volume_id", "mode", "holder", "node_id", "published", "continues_attachment_id", "continues_epoch", "gateway", "gateway_generation", "migrate", "knows_exact_size", "host", "zone", "steal", "raw", "ended_attachment_ids", "follows_moves")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
     HOLDER_FIELD_NUMBER: _ClassVar[int]
-    REFUSE_WHEN_ATTACHED_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     PUBLISHED_FIELD_NUMBER: _ClassVar[int]
     CONTINUES_ATTACHMENT_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1755,7 +1750,6 @@ class AttachVolumeRequest(_message.Message):
     GATEWAY_FIELD_NUMBER: _ClassVar[int]
     GATEWAY_GENERATION_FIELD_NUMBER: _ClassVar[int]
     MIGRATE_FIELD_NUMBER: _ClassVar[int]
-    KNOWS_SECTOR_SIZE_FIELD_NUMBER: _ClassVar[int]
     KNOWS_EXACT_SIZE_FIELD_NUMBER: _ClassVar[int]
     HOST_FIELD_NUMBER: _ClassVar[int]
     ZONE_FIELD_NUMBER: _ClassVar[int]
@@ -1768,7 +1762,6 @@ class AttachVolumeRequest(_message.Message):
     volume_id: int
     mode: AttachMode
     holder: str
-    refuse_when_attached: bool
     node_id: str
     published: bool
     continues_attachment_id: int
@@ -1776,7 +1769,6 @@ class AttachVolumeRequest(_message.Message):
     gateway: str
     gateway_generation: int
     migrate: bool
-    knows_sector_size: bool
     knows_exact_size: bool
     host: str
     zone: str
@@ -1784,7 +1776,7 @@ class AttachVolumeRequest(_message.Message):
     raw: bool
     ended_attachment_ids: _containers.RepeatedScalarFieldContainer[int]
     follows_moves: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., holder: _Optional[str] = ..., refuse_when_attached: _Optional[bool] = ..., node_id: _Optional[str] = ..., published: _Optional[bool] = ..., continues_attachment_id: _Optional[int] = ..., continues_epoch: _Optional[int] = ..., gateway: _Optional[str] = ..., gateway_generation: _Optional[int] = ..., migrate: _Optional[bool] = ..., knows_sector_size: _Optional[bool] = ..., knows_exact_size: _Optional[bool] = ..., host: _Optional[str] = ..., zone: _Optional[str] = ..., steal: _Optional[bool] = ..., raw: _Optional[bool] = ..., ended_attachment_ids: _Optional[_Iterable[int]] = ..., follows_moves: _Optional[bool] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., holder: _Optional[str] = ..., node_id: _Optional[str] = ..., published: _Optional[bool] = ..., continues_attachment_id: _Optional[int] = ..., continues_epoch: _Optional[int] = ..., gateway: _Optional[str] = ..., gateway_generation: _Optional[int] = ..., migrate: _Optional[bool] = ..., knows_exact_size: _Optional[bool] = ..., host: _Optional[str] = ..., zone: _Optional[str] = ..., steal: _Optional[bool] = ..., raw: _Optional[bool] = ..., ended_attachment_ids: _Optional[_Iterable[int]] = ..., follows_moves: _Optional[bool] = ...) -> None: ...
 
 class AttachVolumeResponse(_message.Message):
     __slots__ = ("attachment", "map", "fenced", "sector_bytes")

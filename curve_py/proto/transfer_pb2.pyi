@@ -422,14 +422,13 @@ class PrepareWorkerRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class WorkerHeartbeatRequest(_message.Message):
-    __slots__ = ("header", "worker", "reports", "backups_max", "local_transfer_id", "leaving", "reads_all_images", "moves_max")
+    __slots__ = ("header", "worker", "reports", "backups_max", "local_transfer_id", "leaving", "moves_max")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     WORKER_FIELD_NUMBER: _ClassVar[int]
     REPORTS_FIELD_NUMBER: _ClassVar[int]
     BACKUPS_MAX_FIELD_NUMBER: _ClassVar[int]
     LOCAL_TRANSFER_ID_FIELD_NUMBER: _ClassVar[int]
     LEAVING_FIELD_NUMBER: _ClassVar[int]
-    READS_ALL_IMAGES_FIELD_NUMBER: _ClassVar[int]
     MOVES_MAX_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     worker: str
@@ -437,9 +436,8 @@ class WorkerHeartbeatRequest(_message.Message):
     backups_max: int
     local_transfer_id: int
     leaving: bool
-    reads_all_images: bool
     moves_max: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., worker: _Optional[str] = ..., reports: _Optional[_Iterable[_Union[TransferReport, _Mapping]]] = ..., backups_max: _Optional[int] = ..., local_transfer_id: _Optional[int] = ..., leaving: _Optional[bool] = ..., reads_all_images: _Optional[bool] = ..., moves_max: _Optional[int] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., worker: _Optional[str] = ..., reports: _Optional[_Iterable[_Union[TransferReport, _Mapping]]] = ..., backups_max: _Optional[int] = ..., local_transfer_id: _Optional[int] = ..., leaving: _Optional[bool] = ..., moves_max: _Optional[int] = ...) -> None: ...
 
 class StepMoveRequest(_message.Message):
     __slots__ = ("header", "transfer_id", "attachment_id", "snapshot_id", "offset_bytes", "copied_bytes", "busy_ms")

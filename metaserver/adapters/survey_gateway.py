@@ -30,8 +30,7 @@ class GrpcSurveyGateway(GrpcLayerGateway):
         if status.store_id != store.store_id or status.report.failure:
             raise UnreachableError(f"{address} does not serve its store.")
         replicas = {each.copyset_id: _replica(store, each) for each in status.report.replicas}
-        features, has_annex = status.report.features.enabled, status.report.annex_bytes > 0
-        return SeenStore(store, replicas, status.topology_version, features, has_annex)
+        return SeenStore(store, replicas, status.topology_version, status.report.features.enabled)
 
     async def read_copy(self, store: Chunkserver, *, with_content: bool) -> HeldCopy:
         request = pb.ReadMetadataCopyRequest(store_id=store.store_id, with_content=with_content)

@@ -24,7 +24,6 @@ from metaserver.adapters.sealing import seal
 from metaserver.api.convert import check_reference, volume_message
 from metaserver.domain.command import Command, Condition
 from metaserver.domain.key_scope import check_pool, forbid
-from metaserver.domain.log_version import LOG_0_6
 from metaserver.domain.repositories import backup_key, need_repository
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING, TOUCHES, Touches
@@ -129,7 +128,7 @@ class Calls:
         owner, rate = acting_owner(), target.bytes_per_second
         remote = Remote(target.url, "", rate, target.recipient, target.keep, owner)
         if not is_name(target.url):
-            if self._state.log_version >= LOG_0_6 and not (fixed_key or target.recipient):
+            if not (fixed_key or target.recipient):
                 remote = replace(remote, found_key=backup_key(self._state, remote))
             return replace(remote, secrets=seal(self._credential, target.secrets))
         self._replicator.require_leader()

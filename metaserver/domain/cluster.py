@@ -21,7 +21,7 @@ VERSION_MAX = 1 << 62
 @since(LOG_0_6)
 @dataclass(frozen=True, slots=True)
 class CompleteUpgrade(Command[Done]):
-    """Raises the cluster's version above the floor, which rules out a downgrade."""
+    """Raises the cluster's version, which rules out a downgrade."""
 
     version: int
     request_id: bytes = b""

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 # The newest version that each release reads. No release stops between them.
 LOG_0_1, LOG_0_2, LOG_0_3, LOG_0_4, LOG_0_5, LOG_0_6 = 1, 9, 10, 11, 12, 13
-FLOOR = LOG_0_5  # that of the previous release; only commands and `domain` know older ones
+FLOOR = LOG_0_6  # that of the previous release; only commands and `domain` know older ones
 NEWEST = LOG_0_6
 
 _Class = TypeVar("_Class", bound=type)

@@ -1,9 +1,9 @@
 """How the log and the snapshots of releases up to 0.5.0 state the cluster's version.
 
 Those releases agreed on the stores' formats bit by bit, and each stopped its predecessor with a
-field of its own. Their entries must replay as they did (R16), and a metaserver of 0.5.0 must read
-the two that raise a cluster to the floor. Invariants: both masks of the agreement only gain bits,
-and `enabled` is a subset of `required`. Pure.
+field of its own. Their entries must replay as they did (R16), and a leader still writes two of
+them to agree on the stores' formats. Invariants: both masks of the agreement only gain bits, and
+`enabled` is a subset of `required`. Pure.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from curve_py.features import GUARDS, STORE_FORMATS
 from curve_py.qos import NO_LIMITS
 from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
-from metaserver.domain.log_version import FLOOR, LOG_0_2, LOG_0_3, LOG_0_4, LOG_0_5, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_4, LOG_0_5, since
 from metaserver.domain.results import Done
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING
@@ -58,9 +58,9 @@ class ConfirmFeatures(Command[Done]):
     request_id: bytes = b""
 
 
-_FLOOR = Agreement(STORE_FORMATS, log_version=FLOOR)
-REQUIRE_FLOOR = RequireFeatures(STORE_FORMATS, b"", FLOOR, _FLOOR.release, _FLOOR.past_0_4)
-CONFIRM_FLOOR = ConfirmFeatures(STORE_FORMATS)
+# It raises the log only to version 12, whatever the floor is. CompleteUpgrade raises it further.
+REQUIRE_STORE_FORMATS = RequireFeatures(STORE_FORMATS, b"", LOG_0_5, "0.4", past_0_4=True)
+CONFIRM_STORE_FORMATS = ConfirmFeatures(STORE_FORMATS)
 
 
 def stores_are_at_floor(state: MetaState) -> bool:

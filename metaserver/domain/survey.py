@@ -33,7 +33,6 @@ class SeenStore:
     replicas: Mapping[int, SeenReplica]  # by copyset
     topology_version: int = 0
     features: int = 0  # enabled
-    has_annex: bool = False  # a chunkserver of version 0.5.0 has none
 
 
 @dataclass(frozen=True, slots=True)

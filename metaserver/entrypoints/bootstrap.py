@@ -337,7 +337,7 @@ def assemble(
         SecurityCalls(*base, security),
         JoinCalls(*base, keys, tokens),
         LoginCalls(replicator, keys, settings.kubernetes_audience, settings.kubernetes_accounts),
-        MemberCalls(*base, membership, listed, node, security.adopt_defaults),
+        MemberCalls(*base, membership, listed, node),
         HistoryCalls(*base, listed, node, reopen),
         HostCalls(*base),
         NameCalls(*base, listed.members),

@@ -23,7 +23,11 @@ from curve_py.version import FLOOR_VERSION, release_of
 from metaserver.domain.cluster import CompleteUpgrade
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.log_version import FLOOR, NEWEST
-from metaserver.domain.old_formats import CONFIRM_FLOOR, REQUIRE_FLOOR, stores_are_at_floor
+from metaserver.domain.old_formats import (
+    CONFIRM_STORE_FORMATS,
+    REQUIRE_STORE_FORMATS,
+    stores_are_at_floor,
+)
 from metaserver.domain.ports import ChunkserverGateway, UnreachableError
 from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.service.health import Health
@@ -68,7 +72,8 @@ class ClusterVersion:
         """Runs before a new leader serves, and needs only a majority and no store.
 
         While an older metaserver answers, it raises ConflictError and changes nothing. One that
-        returns later stops at the first entry.
+        returns later stops at the first entry that it cannot read. The keyring stays as it is,
+        because a change of it would need every server.
         """
         state = self._replicator.state
         is_new = state.cluster is None
@@ -78,11 +83,13 @@ class ClusterVersion:
         for address, version in stated.items():
             if version < FLOOR:
                 raise too_old(f"The metaserver {address}")
-        await self._replicator.prepare_with(REQUIRE_FLOOR)
+        goal = FLOOR
+        await self._replicator.prepare_with(REQUIRE_STORE_FORMATS)
         if is_new:
-            await self._replicator.prepare_with(CONFIRM_FLOOR)
+            await self._replicator.prepare_with(CONFIRM_STORE_FORMATS)
             if all(version >= NEWEST for version in stated.values()):
-                await self._replicator.prepare_with(CompleteUpgrade(NEWEST))
+                goal = NEWEST
+        await self._replicator.prepare_with(CompleteUpgrade(goal))
 
     async def require_stores(self) -> None:
         """Returns once all stores are at the floor. Raises ConflictError that names the others."""
@@ -97,7 +104,7 @@ class ClusterVersion:
                 f"Start each such chunkserver with version {FLOOR_VERSION} or later, and try "
                 "again. If its disk is lost, run `curve chunkserver remove --lost ADDRESS`.",
             )
-        await self._replicator.submit(CONFIRM_FLOOR)
+        await self._replicator.submit(CONFIRM_STORE_FORMATS)
 
     async def require_metaservers(self) -> None:
         """Raises ConflictError unless every metaserver reads this release's version."""

@@ -206,7 +206,7 @@ class Replicator:
         await self._propose(command)
 
     async def submit(
-        self, command: Command[Outcome], reason: str = "", *, may_raise_version: bool = False
+        self, command: Command[Outcome], reason: str = ""
     ) -> Outcome | Refusal | Postponed:
         """Commits `command` with its event, and returns what came of it. `reason` explains a
         decision of the leader in that event. Raises CurveError.
@@ -219,7 +219,7 @@ class Replicator:
                 "(docs/guides/recovery.md, Reverted metadata).",
             )
         version = max(self.state.log_version, FLOOR)
-        if version < NEWEST and version_of(command) > version and not may_raise_version:
+        if version < NEWEST and version_of(command) > version:
             raise ConflictError(
                 "The cluster cannot do this before its upgrade is complete.",
                 "Complete it, as docs/guides/upgrading.md describes.",

@@ -12,7 +12,6 @@ from harness.wait import eventually
 
 from curve_py.client import AttachMode
 from curve_py.errors import ConflictError, FencedError, NoSpaceError
-from curve_py.proto import meta_pb2 as pb
 
 
 @pytest.fixture(scope="module")
@@ -224,13 +223,3 @@ def test_a_move_leaves_the_last_space_of_both_pools_to_their_volumes(site, clien
 
     eventually(is_refused)  # once the stores have reported their use
     assert volumes.get("large").pool == "default"
-
-
-def test_an_older_client_cannot_attach_a_volume_that_has_moved(client):
-    client.volumes().create("db", MIB)
-    request = pb.AttachVolumeRequest(
-        name="db", mode=pb.ATTACH_MODE_EXCLUSIVE, holder="old", knows_exact_size=True
-    )
-    client.volumes().move("db", "fast")
-    with pytest.raises(ConflictError, match="too old"):
-        client.client.call("AttachVolume", request)

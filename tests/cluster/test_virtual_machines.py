@@ -20,8 +20,6 @@ from harness.nodes.agent import Node, fails, fio, shell
 from harness.nodes.gateway import Gateway
 from harness.wait import eventually
 
-from curve_py.client import AttachMode
-from curve_py.client.core.attachment import attach_request
 from curve_py.errors import ConflictError, InvalidError
 
 MIB = 1 << 20
@@ -211,15 +209,8 @@ def test_copies_of_a_volume_keep_its_exact_size(connected, name, tmp_path):
     assert content_of(connected, f"{name}-clone") == content_of(connected, name) + bytes(512)
 
 
-def test_a_size_is_rounded_for_large_sectors_and_for_an_older_user(cluster, connected, name):
+def test_a_size_is_rounded_for_large_sectors(connected, name):
     assert connected.volumes().create(name, MIB + 512).size_bytes == MIB + 4096
-    connected.volumes().set_sector_size(name, 512)
-    request = attach_request(name, AttachMode.EXCLUSIVE, "old", steal=True)
-    request.knows_exact_size = False
-    connected.client.call("AttachVolume", request)
-    said = cluster.run("volume", "resize", name, str(EXACT), json=False).stdout
-    assert f"rounded up to {16 * MIB + 4096} bytes" in said
-    assert "the volume's users" in said
 
 
 # --- Busy and lost devices ------------------------------------------------------------------------

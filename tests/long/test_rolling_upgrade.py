@@ -24,6 +24,7 @@ from curve_py.local.processes import clean_environment, console_script
 from curve_py.proto.meta_pb2 import STOP_NEED_ALL
 from curve_py.records.chunkservers import store_id_bytes
 from curve_py.version import FLOOR_VERSION, VERSION
+from metaserver.domain.log_version import FLOOR, NEWEST
 
 BOUND_SECONDS = 120
 
@@ -180,19 +181,31 @@ def start_clients(mixed):
     return load, idle_writes
 
 
-@pytest.mark.parametrize("mixed", ["0.1.0"], indirect=True)
+@pytest.mark.parametrize("mixed", ["0.1.0", "0.5.0"], indirect=True)
 def test_the_previous_release_follows_a_rise_to_the_floor_and_can_lead_again(mixed):
-    assert mixed.feature("pruning")[0] == "off"
+    def features():
+        return {each["name"]: each["state"] for each in mixed.curve("status")["features"]}
+
+    assert features()["log"] == "off"  # the upgrade to the previous release is not complete
+    security = mixed.curve("security", "status")
+    if security["strict"]:
+        mixed.old_curve("security", "data-tls", "off")
     for name in ("metaserver-1", "metaserver-2"):
         mixed.restart(name)
-    while mixed.feature("pruning")[0] == "off":
+    while "log" in features():
         mixed.restart("metaserver-3", old=True)  # it has led so far
-    eventually(lambda: mixed.feature("pruning")[0] == "on")
+    eventually(lambda: set(features().values()) == {"on"})
+    said = mixed.run("feature", "enable", json=False).stderr
+    assert ("curve security data-tls on" in said) == security["strict"]
+    after = mixed.curve("security", "status")
+    assert (after["strict"], after["data_tls"], after["steps"]) == (security["strict"], False, [])
     for name in ("metaserver-1", "metaserver-2"):
         mixed.restart(name, old=True)
+    assert "log" not in features()
     mixed.old_curve("snapshot", "create", "plain@downgraded")
 
 
+@pytest.mark.skipif(FLOOR == NEWEST, reason="the previous release reads all that this one writes")
 def test_health_names_a_downgrade_that_came_too_late(mixed):
     for name in mixed.metaservers:
         mixed.restart(name)
@@ -235,17 +248,16 @@ def test_a_rolling_upgrade_with_a_paused_policy_can_be_taken_back(mixed):
 
 
 @pytest.mark.parametrize("setting", ["on", "off"])
-def test_a_strict_cluster_has_tls_for_data_once_its_upgrade_is_complete(mixed, setting):
+def test_a_strict_cluster_keeps_its_setting_of_tls_for_data(mixed, setting):
     mixed.old_curve("security", "strict")
     mixed.old_curve("security", "data-tls", setting)
     load, idle_writes = start_clients(mixed)
     for name in (*mixed.metaservers, *mixed.chunkservers):
         restart_in_turn(mixed, name)
         load.goes_on()
-    assert mixed.curve("security", "status")["data_tls"] == (setting == "on")
     mixed.curve("feature", "enable")
     with mixed.connect() as cluster:
-        assert cluster.security().wait().data_tls
+        assert cluster.security().wait().data_tls == (setting == "on")
     load.goes_on()
     check_content_once_strict(mixed, load, idle_writes)
 

@@ -69,7 +69,7 @@ class Stores:
             raise
 
     def _enter(self, place: Place, phase: Phase, cause: str) -> str:
-        if place.phase is not phase or not place.since:
+        if place.phase is not phase:
             self._plan.do(Do.NOTE, place, LEAVING, f"{phase} {self._seen.time:.0f}")
         return cause
 
@@ -77,7 +77,7 @@ class Stores:
         seen, plan = self._seen, self._plan
         heirs = [each for each in seen.places if each.heir_of == place.uid and not each.is_deleted]
         heir = next((each for each in heirs if self.fate_of(each) is Fate.STAYS), None)
-        has_waited = place.phase is Phase.LEAVING and 0 < place.since < seen.time - CROWD_SECONDS
+        has_waited = place.phase is Phase.LEAVING and place.since < seen.time - CROWD_SECONDS
         offered = seen.nodes_for_store(place, may_crowd=has_waited or bool(heir))
         if heir and not heir.node and heir.notes[OFFERED_NODES].split() != offered:
             plan.stop(Do.DISCARD, heir)

@@ -23,8 +23,11 @@ def run(
     with Cluster.connect(dir) as cluster:
         cluster.enable_feature(name)
         enabled = cluster.status().features_enabled
-        if Step.RAISE_DATA_TLS in cluster.security().status().steps:
-            output.note("TLS for data is being turned on. Follow it with: curve security status")
+        security = cluster.security().status()
+    if Step.RAISE_DATA_TLS in security.steps:  # a leader of version 0.6.0 begins that
+        output.note("TLS for data is being turned on. Follow it with: curve security status")
+    elif security.strict and not security.data_tls:
+        output.note("TLS for data is off. Turn it on with: curve security data-tls on")
     if name in (None, NEWEST_LOG) and NEWEST_LOG in enabled:
         said = "The upgrade is complete. There is no way back now to the previous release."
     else:

@@ -93,10 +93,8 @@ def attach_request(
         mode=MODE_TO_PROTO[mode],
         holder=holder or default_holder(),
         steal=steal,
-        refuse_when_attached=not steal,  # version 0.5.0 knows only this field
         raw=raw,
         migrate=migrate,
-        knows_sector_size=True,
         knows_exact_size=True,
         follows_moves=True,
         node_id=node_id,

@@ -16,7 +16,7 @@ from curve_py.types import ENCRYPTED_LABEL
 
 def mark_encrypted(volume: pb.Volume) -> Operation[None]:
     """For the caller that has just decrypted the volume. A refusal must not cost it the device: a
-    node that only reads may not change the volume, and version 0.5.0 does not know the request.
+    node that only reads may not change the volume, and a volume may have no room for a label.
     """
     if not (volume.is_snapshot or ENCRYPTED_LABEL in volume.labels.items()):
         request = pb.SetVolumeContentRequest(volume_id=volume.id, encrypted=True)

@@ -52,8 +52,7 @@ def feature_findings(survey: Survey) -> Iterator[Draft]:
         yield finding(
             "feature_off",
             NEWEST_LOG,
-            "All metaservers are upgraded, but the upgrade is not complete. Completing it also "
-            "turns TLS for data on in a strict cluster.",
+            "All metaservers are upgraded, but the upgrade is not complete.",
             if_decided("you are sure that you will not downgrade", run("feature enable")),
         )
 

@@ -1,7 +1,7 @@
 """Decides which join tokens admit hosts, and keeps their records.
 
 Invariant: a token admits no host once it or the key that made it is revoked. The token's id names
-that key, so the latter also holds while the log cannot store tokens yet. Thread: the asyncio loop.
+that key. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -16,7 +16,6 @@ from curve_py.chart import by_place
 from curve_py.errors import NotFoundError, UnauthenticatedError
 from curve_py.proto.keys_pb2 import KeyInfo
 from metaserver.api.rpc import Calls
-from metaserver.domain.log_version import LOG_0_6
 from metaserver.domain.state import MetaState
 from metaserver.features.access.commands import RevokeJoinToken, StoreJoinToken
 from metaserver.features.access.records import JoinTokenRecord
@@ -26,12 +25,10 @@ class JoinTokens(Calls):
     """Every coroutine raises CurveError."""
 
     async def store(self, token_id: str, secret: bytes) -> None:
-        """Until an upgrade is complete, a token works without a record."""
-        if self._state.log_version >= LOG_0_6:
-            expiry_ms, digest = 1000 * int(token_id.partition(".")[0]), _digest(secret)
-            name, maker = token_name(token_id), maker_of(token_id)
-            token = JoinTokenRecord(name, maker, digest, clock.now_ms(), expiry_ms)
-            await self._meta.change(StoreJoinToken(token))
+        expiry_ms, digest = 1000 * int(token_id.partition(".")[0]), _digest(secret)
+        name, maker = token_name(token_id), maker_of(token_id)
+        token = JoinTokenRecord(name, maker, digest, clock.now_ms(), expiry_ms)
+        await self._meta.change(StoreJoinToken(token))
 
     async def admit(self, token_id: str) -> None:
         """The caller has verified the token's signature and its expiry."""
@@ -54,7 +51,7 @@ class JoinTokens(Calls):
         # A restore may have lost the revocation of the first token.
         if maker == (BY_RESTORE if state.restoration else BY_INIT):
             await self.store(token_id, self._credential.secret())
-        elif not maker or state.log_version >= LOG_0_6:
+        else:
             raise _refusal("The join token is from before an upgrade or a restore.")
 
     async def revoke(self, request_id: bytes, name: str) -> KeyInfo:

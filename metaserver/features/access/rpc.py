@@ -26,7 +26,6 @@ from metaserver.api import copies
 from metaserver.api.conditions import without_pool
 from metaserver.api.convert import request_id_of, seconds_left
 from metaserver.api.rpc import ALL, CLUSTER_ADMINS, SERVERS, VIEWERS, Calls, rpc, to
-from metaserver.domain.log_version import LOG_0_6
 from metaserver.features.access.commands import CreateKey, EndToken, RevokeKey, need_key
 from metaserver.features.access.join_tokens import JoinTokens
 from metaserver.features.access.records import EndedToken, KeyRecord
@@ -63,9 +62,7 @@ class KeyCalls(Calls):
         key = KeyRecord(
             request.name, role, public_keys, clock.now_ms(), request.pool, request.subject
         )
-        if self._state.log_version >= LOG_0_6:
-            key = replace(key, made_by=made_by)
-        await self._meta.change(CreateKey(request_id, key, request.enrol))
+        await self._meta.change(CreateKey(request_id, replace(key, made_by=made_by), request.enrol))
         return _message(need_key(self._state, request.name))
 
     @rpc(to(*VIEWERS, when=without_pool))
@@ -115,11 +112,6 @@ class KeyCalls(Calls):
     async def EndToken(self, request: pb.EndTokenRequest, _: Any) -> Empty:
         if len(request.digest) != hashlib.sha256().digest_size:
             raise InvalidError("A token is named by its SHA-256 digest.")
-        if (await self._replicator.read_barrier()).log_version < LOG_0_6:
-            raise ConflictError(
-                "The cluster cannot end a token before its upgrade is complete.",
-                "Complete it (docs/guides/upgrading.md), or revoke the token's key.",
-            )
         token = EndedToken(request.digest, request.expires_at_ms)
         await self._meta.change(EndToken(token, clock.now_ms()))
         return Empty()

@@ -111,15 +111,6 @@ class Security:
             await self._replicator.submit(RequireFeatures(0, done))
             return True
 
-    async def adopt_defaults(self) -> None:
-        """Turns TLS for data on in a strict cluster that was upgraded. Raises CurveError."""
-        keyring = self._credential.keyring()
-        if keyring.managed or not steps.heads_for_strict(keyring):
-            return
-        if await self.change(b"", steps.Goal(data_tls=True), force=False):
-            text = Text("security.change", "", "data TLS on", "The upgrade is complete.")
-            await self._replicator.record(event_of(text))
-
     async def lead(self) -> None:
         self._begin(self._credential.keyring())
 

@@ -37,7 +37,6 @@ from metaserver.api.rpc import (
 )
 from metaserver.domain import key_scope, mirrors
 from metaserver.domain.key_scope import check_writer, forbid, holds
-from metaserver.domain.log_version import LOG_0_6
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME, VOLUME_ID
 from metaserver.features.access.records import KeyRecord
@@ -57,7 +56,7 @@ from metaserver.features.attachments.commands.publications import (
     node_characters_max,
     node_to_forget,
 )
-from metaserver.features.attachments.consent import check_raw, check_raw_attach, may_steal
+from metaserver.features.attachments.consent import check_raw, check_raw_attach
 from metaserver.features.attachments.maps import EncodedMap
 from metaserver.features.attachments.places import place_of
 from metaserver.features.attachments.records import Attachment, AttachMode, Node
@@ -101,7 +100,7 @@ def attachable(state: MetaState, key: KeyRecord, request: Any) -> None:
         volume_id=request.volume_id,
         mode=mode_of(request.mode),
         holder=request.holder,
-        refuse_when_attached=request.refuse_when_attached,
+        refuse_when_attached=not request.steal,
         node_id=request.node_id,
         continues=request.continues_attachment_id,
         gateway=request.gateway,
@@ -165,7 +164,7 @@ class AttachmentCalls(Calls):
         if key and mirrors.is_worker(request.holder):  # whose attachments make no events
             check_role(key, "StepMirror")
         state = await self._replicator.read_barrier()
-        if not (request.knows_exact_size or request.HasField("steal")):  # before version 0.4.0
+        if not request.HasField("steal"):  # before version 0.6.0
             raise too_old("This client")
         check_raw_attach(state, request)
         command = AttachVolume(
@@ -175,15 +174,14 @@ class AttachmentCalls(Calls):
             volume_id=request.volume_id,
             mode=mode_of(request.mode),
             holder=request.holder,
-            refuse_when_attached=not may_steal(state, request),
+            refuse_when_attached=not request.steal,
             node_id=request.node_id,
             published=request.published,
             continues=request.continues_attachment_id,
             gateway=request.gateway,
             gateway_generation=request.gateway_generation if request.gateway else 0,
             migrate=request.migrate and not request.continues_attachment_id,
-            knows_exact_size=request.knows_exact_size,
-            predates_moves=state.log_version >= LOG_0_6 and not request.follows_moves,
+            knows_exact_size=True,
         )
         _check_place(request)
         host, zone = place_of(self._state, request)
@@ -191,7 +189,7 @@ class AttachmentCalls(Calls):
         if command.migrate and (command.mode is not AttachMode.EXCLUSIVE or command.gateway):
             raise InvalidError("Only an exclusive attachment can migrate.")
         has_other_rule = command.migrate or command.continues or command.gateway or command.node_id
-        if request.HasField("steal") and not (request.steal or has_other_rule):
+        if not (request.steal or has_other_rule):
             await end_predecessors(self._meta, command, request.ended_attachment_ids)
         answer = await self._attachments.attach(
             command, seconds_left(context), request.continues_epoch
@@ -263,7 +261,7 @@ class AttachmentCalls(Calls):
         )
         if request.HasField("nvme_host"):
             volume = await self._meta.get_volume("", request.volume_id)
-            check_raw(self._state, volume, request, trusts_older=True)  # the CSI controller
+            check_raw(self._state, volume, raw=request.raw)
             await self._publish_export(command, request.nvme_host, seconds_left(context))
         else:
             await self._attachments.publish(command)
@@ -290,9 +288,6 @@ class AttachmentCalls(Calls):
         check_reference("", request.volume_id)
         request_id = request_id_of(request.header)
         if request.encrypted:
-            if (await self._replicator.read_barrier()).log_version < LOG_0_6:
-                # An attach must not rule out a downgrade. A later one sets the mark.
-                return self._volume_message(await self._meta.get_volume("", request.volume_id))
             return await self._change_volume(MarkEncrypted(request_id, request.volume_id))
         content = content_of(request.content)
         return await self._change_volume(SetVolumeContent(request_id, request.volume_id, content))

@@ -29,7 +29,6 @@ from metaserver.api.convert import check_reference, request_id_of
 from metaserver.api.rpc import CLUSTER_ADMINS, PROVISIONERS, VIEWERS, Calls, rpc, to
 from metaserver.domain.event_texts import Text
 from metaserver.domain.key_scope import forbid
-from metaserver.domain.log_version import LOG_0_6
 from metaserver.domain.state import MetaState
 from metaserver.domain.state_file import Capture
 from metaserver.domain.touches import SNAPSHOT, TASK, Touches
@@ -127,8 +126,7 @@ class BackupCalls(Calls):
     def _without_secrets(self, state: MetaState) -> MetaState:
         view, keyring = copy.copy(state), self._credential.keyring()
         view.remembered, view.remembered_order = {}, deque()  # results, which a restore drops
-        if state.log_version >= LOG_0_6:  # An older metaserver could not open the keys.
-            view.exports = {i: seal_host_keys(keyring, e) for i, e in state.exports.items()}
+        view.exports = {i: seal_host_keys(keyring, e) for i, e in state.exports.items()}
         return view
 
     async def _capture(self) -> int:

@@ -17,7 +17,6 @@ from curve_py import clock
 from curve_py.errors import ConflictError, CurveTimeoutError, NoSpaceError, NotFoundError
 from curve_py.supervisor import wait_for
 from metaserver.domain.layer_ports import LayerItem, LayerStep
-from metaserver.domain.log_version import LOG_0_6
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.results import Postponed, Refusal
 from metaserver.domain.state import MetaState
@@ -78,9 +77,6 @@ class Clones:
         deadline = clock.monotonic() + seconds
         await self._meta.version.require_stores()
         source = self._state.find_volume(command.source_name, command.source_id)
-        is_own = source is None or command.pool_name == self._state.pools[source.pool_id].name
-        if is_own and self._state.log_version < LOG_0_6:  # later, the source may move meanwhile
-            command = replace(command, pool_name="")
         if source is not None and source.is_plain:
             clone = await self._clone_volume(command, source.volume_id, deadline)
         else:

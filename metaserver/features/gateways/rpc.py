@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from curve_py.access.key import Role
@@ -15,8 +14,7 @@ from metaserver.api.conditions import assigned
 from metaserver.api.convert import request_id_of, seconds_left
 from metaserver.api.rpc import CLUSTER_ADMINS, PROVISIONERS, VIEWERS, Calls, rpc, to
 from metaserver.domain.key_scope import check_not_revoked, forbid
-from metaserver.domain.log_version import LOG_0_6
-from metaserver.domain.results import Done, RefusedError
+from metaserver.domain.results import Done
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME
 from metaserver.features.access.records import KeyRecord
@@ -27,7 +25,6 @@ from metaserver.features.gateways.commands.exports import (
     DeleteExport,
     PublishExport,
     UpdateExport,
-    with_omitted,
 )
 from metaserver.features.gateways.commands.gateways import RemoveGateway
 from metaserver.features.gateways.convert import (
@@ -44,7 +41,6 @@ from metaserver.features.gateways.duties import Gateways
 from metaserver.features.gateways.records import Export
 from metaserver.features.volumes.records import Volume
 from metaserver.service.acting_key import is_visible, narrow
-from metaserver.service.metaserver import error_of
 from metaserver.service.passes import in_slices
 
 _WAIT_SECONDS_MAX = 3.0  # well within one try of a client
@@ -58,12 +54,11 @@ def as_own_gateway(_: MetaState, key: KeyRecord, request: Any) -> None:
 @dataclass
 class GatewayCalls(Calls):
     _gateways: Gateways
-    _completing: asyncio.Lock = field(default_factory=asyncio.Lock, init=False)
 
     @rpc(PROVISIONERS, VOLUME)
     async def CreateExport(self, request: pb.CreateExportRequest, _: Any) -> pb.Export:
         volume = await self._volume_of(request)
-        check_raw(self._state, volume, request)
+        check_raw(self._state, volume, raw=request.raw)
         await self._meta.change(
             CreateExport(
                 request_id=request_id_of(request.header),
@@ -143,18 +138,8 @@ class GatewayCalls(Calls):
             raise InvalidError(f"{min(both)} is both allowed and disallowed.", "Do one.")
         if request.replace and not command.allow:
             raise InvalidError("--replace applies to named hosts.", "Name them, or leave it out.")
-        if request.replace or not command.allow:
-            await self._meta.change(command)
-        elif self._state.log_version >= LOG_0_6:
-            await self._meta.change(replace(command, keeps_omitted=True))
-        else:
-            async with self._completing:  # older metaservers must get the whole entries
-                await self._replicator.read_barrier()
-                try:
-                    allow = with_omitted(self._export_of(volume), command.allow)
-                except RefusedError as error:
-                    raise error_of(error.refusal) from None
-                await self._meta.change(replace(command, allow=allow))
+        keeps_omitted = bool(command.allow) and not request.replace
+        await self._meta.change(replace(command, keeps_omitted=keeps_omitted))
         await self._meta.shut_out(volume.volume_id, seconds_left(context))
         return self._export_message(volume)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any
 
@@ -34,7 +33,6 @@ class MemberCalls(Calls):
     _membership: Membership
     _listed: MemberList
     _node: RaftNode
-    _adopt_defaults: Callable[[], Awaitable[None]]  # those that a new cluster has from its start
 
     @rpc(ALL, on_followers=True)
     async def GetMemberView(self, request: pb.GetMemberViewRequest, _: Any) -> pb.MemberView:
@@ -132,8 +130,7 @@ class MemberCalls(Calls):
         await self._meta.version.require_stores()
         if name == NEWEST_LOG and state.log_version < NEWEST:
             await self._meta.version.require_metaservers()
-            await self._adopt_defaults()
-            await self._replicator.submit(CompleteUpgrade(NEWEST), may_raise_version=True)
+            await self._replicator.submit(CompleteUpgrade(NEWEST))
             await record_change(self._replicator, Text("upgrade.complete", VERSION))
         return Empty()
 

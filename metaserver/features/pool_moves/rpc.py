@@ -47,6 +47,7 @@ class PoolMoveCalls(Calls):
             check_fits(self._state, self._meta.health, pool, data_bytes, volume.name)
         elif known and known.is_active and move_of(known).pool_name == request.pool_name:
             return self._volume_message(volume)
+        await self._meta.version.require_stores()  # an old chunkserver would skip the twins' cuts
         at_ms, pool_name = clock.now_ms(), request.pool_name
         command = MoveVolume(request_id, at_ms, request.name, request.volume_id, pool_name)
         return await self._change_volume(command)

@@ -131,7 +131,7 @@ class CopyKeeper:
         self._good_at, self._cause = clock.monotonic(), ""
 
     def _able_stores(self) -> list[Chunkserver]:
-        """Those that are up. A chunkserver of version 0.5.0 reports no annex."""
+        """Those that are up, and have reported the size of their annex."""
         return [
             store
             for store_id, store in self._replicator.state.chunkservers.items()

@@ -85,9 +85,9 @@ class Surveyor:
 
         async def ask(store: Chunkserver) -> None:
             with contextlib.suppress(UnreachableError):
-                has_annex = (await self._gateway.describe_store(store)).has_annex
-                copy = await copies.read_copy(store, with_content=False) if has_annex else None
-                found.append((store, copy.stamp if copy else b""))
+                await self._gateway.describe_store(store)  # a failed store would show no copy
+                copy = await copies.read_copy(store, with_content=False)
+                found.append((store, copy.stamp))
 
         await _for_all(stores, ask)
         return found

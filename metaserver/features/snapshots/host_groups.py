@@ -19,7 +19,7 @@ from curve_py.types import CLAIM_LABEL
 from metaserver.domain.reach import copyset_count, region_count
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
-from metaserver.features.snapshots.commands.snapshots import policy_group_size_max
+from metaserver.features.snapshots.commands.snapshots import POLICY_GROUP_SIZE_MAX
 from metaserver.features.volumes.records import Volume
 from metaserver.service.passes import in_slices
 
@@ -88,7 +88,7 @@ async def _grouped(state: MetaState, policy: str) -> dict[int, _Group]:
             for host in sorted(use.hosts):
                 ties[2][host].append(volume_id)
     async for volume_ids in in_slices(each for tie in ties for each in tie.values()):
-        _join(groups, volume_ids, policy_group_size_max(state))
+        _join(groups, volume_ids, POLICY_GROUP_SIZE_MAX)
     return groups
 
 

@@ -1,9 +1,8 @@
 """Asks the servers for a heartbeat, so that a requested verdict need not wait for their next ones.
 
 An answer to the question proves nothing: only the heartbeat that follows is evidence. A store that
-cannot be asked, such as one of version 0.5.0, therefore only delays the verdict until its next
-regular heartbeat. All requests share the rounds, and a pause after each one bounds their cost.
-Thread: the asyncio loop.
+cannot be asked therefore only delays the verdict until its next regular heartbeat. All requests
+share the rounds, and a pause after each one bounds their cost. Thread: the asyncio loop.
 """
 
 from __future__ import annotations

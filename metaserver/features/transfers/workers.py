@@ -128,10 +128,6 @@ class Workers:
             start = by_place("Start curve-worker.", "See the events of the workers' Pods.")
             remedy = "See the metaserver's log." if self._start_worker else start
             return "waiting", "", _with_error(run.progress, "No worker runs.", remedy)
-        is_too_new = transfer.move and not any(w.moves_max for w in self._general_workers())
-        if is_too_new and self._is_unserved(run, self._worker_left_at):
-            message = "The workers are too old to move volumes."
-            return "waiting", "", _with_error(run.progress, message, "Upgrade them.")
         return "queued", "", run.progress
 
     def _run_of(self, transfer: Transfer) -> _Run:

@@ -209,9 +209,9 @@ def apt_install(host, deb):
     host.run(f"{APT} install /var/lib/curve.deb")
 
 
-def serve_alone(host, consent="--accept-risk"):
+def serve_alone(host):
     host.run(f"curve init --disk {host.disks[0]}")
-    host.run(f"curve pool create default --replicas 1 {consent}")
+    host.run("curve pool create default --replicas 1 --accept-risk")
     host.run("curve volume create data 64MiB")
     host.run("device=$(curve volume attach data) && mkfs.ext4 -q $device && mount $device /srv")
     return host.spawn(WRITER)
@@ -220,7 +220,7 @@ def serve_alone(host, consent="--accept-risk"):
 @pytest.mark.parametrize("debian", ["bookworm"], indirect=True)
 def test_the_package_follows_that_of_the_previous_release(debian, dist, old_debs):
     apt_install(debian, *old_debs.glob("*.deb"))
-    writer = serve_alone(debian, consent="")  # that release knows no such option
+    writer = serve_alone(debian)
     apt_install(debian, *dist.glob("*.deb"))
     assert json.loads(debian.run("curve upgrade --json"))["restarted"]
     assert json.loads(debian.run("curve upgrade --json")) == {"restarted": [], "left": []}

@@ -90,7 +90,7 @@ def test_an_agent_without_a_metrics_port_gets_one_unless_the_operator_has_opted_
     host.run(f"""sed -i 's/^http_listen.*/http_listen = ""/' {settings}""")
     assert host.curve("upgrade") == {"restarted": [], "left": []}
 
-    # This is the file of 0.5.0, on a host that has rebooted since it got the new package.
+    # This host has skipped 0.6.0, and has rebooted since it got the new package.
     host.run(f"sed -i /^http_listen/d {settings} && systemctl restart curve-agent")
     host.run(metrics, code=7)
     assert host.curve("upgrade") == {"restarted": ["agent on host1"], "left": []}

@@ -11,7 +11,7 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.features import feature_states
 from curve_py.rules.health.survey import Survey
 
-NEW, OLD = pb.NodeStatus(log_version=13), pb.NodeStatus(version="0.5.0", log_version=12)
+NEW, OLD = pb.NodeStatus(log_version=14), pb.NodeStatus(version="0.6.0", log_version=13)
 HEAD = "feature    layers (snapshots and clones): "
 
 
@@ -43,7 +43,7 @@ def test_an_open_upgrade_names_the_metaservers_that_it_waits_for(lines):
     nodes = {"m:1": NEW, "m:2": OLD, "m:3": silent, "m:4": silent}
     leader = {"log_version": NEW.log_version}
     assert lines(nodes, [], ["m:4"], "log", log_awaits_enable=True, leader=leader)[1:] == [
-        "waits for an upgrade of metaserver m:2, which runs 0.5.0",
+        "waits for an upgrade of metaserver m:2, which runs 0.6.0",
         "waits for metaserver m:3, which is down",
     ]
 

@@ -1,30 +1,48 @@
 """The cluster's version, with real metaservers and chunkserver shells over fake stores."""
 
 import asyncio
+import sys
 
 import pytest
+from harness.models.metaserver_cluster import CLUSTER, SECRET
 from harness.releases import RELEASES
 from harness.wait import eventually_async
 
+from curve_py import clock
+from curve_py.access.token_names import BY_KEYRING
 from curve_py.client.core.calls import run_async
 from curve_py.client.members.features import enable_feature
 from curve_py.client.status import health
-from curve_py.errors import ConflictError, CurveError, InvalidError
+from curve_py.errors import ConflictError, CurveError, InvalidError, UnauthenticatedError
 from curve_py.features import STORE_FORMATS
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.gateway_pb2 import GatewayHeartbeatRequest
+from curve_py.proto.join_pb2 import AdmitNodeRequest, IssueJoinTokenRequest
+from curve_py.proto.keys_pb2 import EndTokenRequest
 from curve_py.proto.snapshot_pb2 import CloneVolumeRequest
+from curve_py.proto.transfer_pb2 import MoveVolumeRequest, ReadMetadataRequest
+from curve_py.service.joining import JoinToken
 from curve_py.version import FLOOR_VERSION, VERSION
 from metaserver.adapters import log_version
-from metaserver.domain import machine
-from metaserver.domain.cluster import CompleteUpgrade
+from metaserver.domain import log_version as versions
+from metaserver.domain import machine, state_file
+from metaserver.domain.cluster import CompleteUpgrade, InitCluster
 from metaserver.domain.codec import encode_command
-from metaserver.domain.log_version import FLOOR, NEWEST
-from metaserver.domain.old_formats import ConfirmFeatures, RequireFeatures, stores_are_at_floor
+from metaserver.domain.log_version import FLOOR, LOG_0_5
+from metaserver.domain.old_formats import (
+    CONFIRM_STORE_FORMATS,
+    REQUIRE_STORE_FORMATS,
+    ConfirmFeatures,
+    RequireFeatures,
+    stores_are_at_floor,
+)
 from metaserver.domain.state import MetaState
 from metaserver.domain.state_file import Capture, restore
 from metaserver.entrypoints import main
 from metaserver.features.members.records import Agreement
+from metaserver.features.volumes.commands.renaming import RenameVolume
+
+NEXT = FLOOR + 1
 
 
 @pytest.fixture
@@ -113,6 +131,8 @@ async def test_no_new_entry_reaches_a_copyset_while_a_store_is_below_the_floor(o
     with pytest.raises(ConflictError, match="9003 on server-3") as refused:
         await old.call("CloneVolume", CloneVolumeRequest(source_name="v", name="clone"))
     assert "curve chunkserver remove --lost" in refused.value.remedy
+    with pytest.raises(ConflictError, match="9003 on server-3"):
+        await old.call("MoveVolume", MoveVolumeRequest(name="v", pool_name="other"))
     await old.attach("v")
     await old.call("DeleteVolume", pb.DeleteVolumeRequest(name="v", force=True))
     await eventually_async(lambda: not state.deletions)
@@ -133,11 +153,24 @@ async def test_no_new_entry_reaches_a_copyset_while_a_store_is_below_the_floor(o
     assert state.log_version == FLOOR
 
 
-async def test_a_new_cluster_has_the_newest_version_and_needs_only_a_majority(parts, cluster):
+@pytest.fixture
+def next_version(monkeypatch):
+    """This release reads a version above the floor, and the renaming of a volume needs it."""
+    for name, module in list(sys.modules.items()):
+        for constant in ("NEWEST", "LOG_VERSION"):
+            if name.startswith("metaserver.") and hasattr(module, constant):
+                monkeypatch.setattr(module, constant, NEXT)
+    monkeypatch.setattr(state_file, "VERSIONS_READ", (*state_file.VERSIONS_READ, NEXT))
+    monkeypatch.setitem(versions._DECLARED, (RenameVolume, ""), NEXT)
+
+
+async def test_a_new_cluster_has_the_newest_version_and_needs_only_a_majority(
+    next_version, parts, cluster
+):
     await cluster.stop(2)
     await cluster.ready()
     state = parts[0].replicator.state
-    assert (state.log_version, stores_are_at_floor(state)) == (NEWEST, True)
+    assert (state.log_version, stores_are_at_floor(state)) == (NEXT, True)
     assert [store.enabled_at_first_replica for store in cluster.stores] == [STORE_FORMATS] * 3
     assert not await is_noticed(cluster)
 
@@ -149,7 +182,7 @@ def reads(monkeypatch, request):
 
 @pytest.mark.parametrize("reads", [FLOOR], indirect=True)
 async def test_a_founder_of_the_previous_release_keeps_a_new_cluster_at_the_floor(
-    reads, parts, cluster
+    next_version, reads, parts, cluster
 ):
     await cluster.ready()
     assert parts[0].replicator.state.log_version == FLOOR
@@ -170,18 +203,18 @@ async def test_nothing_changes_while_a_metaserver_below_the_floor_answers(
 async def test_a_service_below_the_floor_is_refused(cluster):
     gateway = {"name": "g", "instance_id": b"g" * 16, "address": "127.0.0.1:4420"}
     for method, request in (
-        ("RegisterChunkserver", pb.RegisterChunkserverRequest(version="0.4.0")),
+        ("RegisterChunkserver", pb.RegisterChunkserverRequest(version="0.5.0")),
         ("Heartbeat", pb.HeartbeatRequest(version="0.2.0")),
-        ("GatewayHeartbeat", GatewayHeartbeatRequest(version="0.4.1", **gateway)),
+        ("GatewayHeartbeat", GatewayHeartbeatRequest(version="0.5.1", **gateway)),
     ):
-        with pytest.raises(ConflictError, match=r"too old .* 0\.5\.0 and later"):
+        with pytest.raises(ConflictError, match=r"too old .* 0\.6\.0 and later"):
             await cluster.call(method, request)
-    for version in ("0.5.0", "0.10.0"):
+    for version in ("0.6.0", "0.10.0"):
         await cluster.call("GatewayHeartbeat", GatewayHeartbeatRequest(version=version, **gateway))
 
 
 async def test_only_the_admin_raises_an_upgraded_cluster_above_the_floor(
-    as_released, parts, cluster, monkeypatch
+    next_version, as_released, parts, cluster, monkeypatch
 ):
     async def enable(name):
         await run_async(cluster.client, enable_feature(name))
@@ -189,8 +222,10 @@ async def test_only_the_admin_raises_an_upgraded_cluster_above_the_floor(
     await cluster.ready()
     await eventually_async(lambda: is_noticed(cluster))
     replicator = parts[0].replicator
+    await cluster.create("v")
+    renaming = pb.RenameVolumeRequest(name="v", new_name="w")
     with pytest.raises(ConflictError, match="before its upgrade is complete"):
-        await replicator.submit(CompleteUpgrade(NEWEST))
+        await cluster.call("RenameVolume", renaming)
     with monkeypatch.context() as older:
         older.setattr(log_version, "LOG_VERSION", FLOOR)
         with pytest.raises(ConflictError, match="is older or does not answer"):
@@ -200,19 +235,76 @@ async def test_only_the_admin_raises_an_upgraded_cluster_above_the_floor(
             await enable(name)
     await enable("guards")
     assert restore(Capture(replicator.state).slices()).log_version == FLOOR
-    # Releases 0.3.0 and 0.4.0 stop at these fields, in the log and in a snapshot.
-    for written in (cluster.group.log[1][1], b"".join(Capture(replicator.state).slices())):
-        assert b'"release":"0.4"' in written
-        assert b'"past_0_4":true' in written
 
     await enable(None)
-    assert restore(Capture(replicator.state).slices()).log_version == NEWEST
-    # Release 0.5.0 stops at this header.
-    assert b'"version":13,"counters"' in Capture(replicator.state).header()
+    assert restore(Capture(replicator.state).slices()).log_version == NEXT
+    # The previous release stops at this header.
+    assert b'"version":%d,"counters"' % NEXT in Capture(replicator.state).header()
     assert not await is_noticed(cluster)
+    await cluster.call("RenameVolume", renaming)
 
 
-async def test_a_metaserver_that_is_down_keeps_the_upgrade_open(as_released, cluster):
+@pytest.fixture
+def incomplete(group):
+    """The log of a cluster whose upgrade to 0.6.0 was never completed."""
+    founding = InitCluster(CLUSTER, "curve", 1)
+    for command in (founding, REQUIRE_STORE_FORMATS, CONFIRM_STORE_FORMATS):
+        group.log.append((0, encode_command(command)))
+
+
+async def test_an_incomplete_upgrade_is_completed_with_only_a_majority(incomplete, parts, cluster):
+    await cluster.stop(2)
+    await cluster.ready()
+    assert [each.replicator.state.log_version for each in parts[:2]] == [FLOOR] * 2
+    assert not await is_noticed(cluster)
+    status = await cluster.call("GetClusterStatus", pb.GetClusterStatusRequest())
+    assert not status.log_awaits_enable
+    await run_async(cluster.client, enable_feature(None))
+
+
+@pytest.mark.parametrize("reads", [LOG_0_5], indirect=True)
+async def test_no_request_is_served_before_the_log_is_at_the_floor(
+    reads, incomplete, parts, cluster, monkeypatch
+):
+    issuing = IssueJoinTokenRequest(valid_seconds=3600)
+    length = len(cluster.group.log)
+    for method, request in (
+        ("IssueJoinToken", issuing),
+        ("EndToken", EndTokenRequest(digest=bytes(32))),
+        ("SetVolumeContent", pb.SetVolumeContentRequest(volume_id=1, encrypted=True)),
+        ("ReadMetadata", ReadMetadataRequest()),
+    ):
+        with pytest.raises(CurveError, match=r"The metaserver .* is too old"):
+            await cluster.call(method, request, 5)
+    assert (parts[0].replicator.state.log_version, len(cluster.group.log)) == (LOG_0_5, length)
+
+    waiting = asyncio.create_task(cluster.call("IssueJoinToken", issuing, 120))
+    monkeypatch.setattr(log_version, "LOG_VERSION", FLOOR)
+    await waiting
+    entries = [data for _, data in cluster.group.log[length:] if data]
+    assert entries[:2] == [*map(encode_command, (REQUIRE_STORE_FORMATS, CompleteUpgrade(FLOOR)))]
+
+
+async def test_a_join_token_from_below_the_floor_has_ended(incomplete, cluster):
+    def admit(token_id):
+        return cluster.call("AdmitNode", AdmitNodeRequest(token_id=token_id, gets_secret=True))
+
+    unstored = JoinToken.issue(SECRET, (), int(clock.now()) + 3600, maker=BY_KEYRING)
+    with pytest.raises(UnauthenticatedError, match="from before an upgrade"):
+        await admit(unstored.token_id)
+    issued = await cluster.call("IssueJoinToken", IssueJoinTokenRequest(valid_seconds=3600))
+    await admit(issued.token_id)
+
+
+def test_the_entry_that_requires_the_formats_stops_old_releases_and_stays_at_version_12():
+    state, entry = MetaState(), encode_command(REQUIRE_STORE_FORMATS)
+    machine.apply(state, entry)
+    assert state.log_version == LOG_0_5
+    for written in (entry, b"".join(Capture(state).slices())):
+        assert b'"log_version":12,"release":"0.4","past_0_4":true' in written
+
+
+async def test_a_metaserver_that_is_down_keeps_the_upgrade_open(next_version, as_released, cluster):
     await cluster.stop(2)
     await cluster.ready()
     with pytest.raises(ConflictError, match=cluster.addresses[2]):

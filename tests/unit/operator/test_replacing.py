@@ -179,7 +179,7 @@ def test_a_growth_that_the_driver_has_given_up_is_not_awaited(state, is_awaited)
     [
         ({}, Phase.SERVING, 0),
         ({LEAVING: "copying 1700000000"}, Phase.COPYING, 1700000000),
-        ({LEAVING: "true"}, Phase.LEAVING, 0),  # as the previous release writes them
+        ({LEAVING: "true"}, Phase.LEAVING, 0),  # a claim may keep such a note from release 0.5.0
         ({HANDS_OVER: "true"}, Phase.HANDING_OVER, 0),
     ],
 )

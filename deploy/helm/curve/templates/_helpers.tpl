@@ -286,5 +286,5 @@ livenessProbe:
 {{- end -}}
 
 {{- define "curve.pollEnv" -}}
-- { name: CURVE_POLL_US, value: {{ dig "pollMicroseconds" 400 .Values.AsMap | int | quote }} }
+- { name: CURVE_POLL_US, value: {{ .Values.pollMicroseconds | int | quote }} }
 {{- end }}

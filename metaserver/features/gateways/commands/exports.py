@@ -120,7 +120,7 @@ def update_export(state: MetaState, command: UpdateExport) -> Done:
             f"{min(unknown)} is not a host of the export of '{volume.name}'.",
             f"See: curve gateway show {volume.name}",
         )
-    allow = with_omitted(export, command.allow) if command.keeps_omitted else command.allow
+    allow = _with_omitted(export, command.allow) if command.keeps_omitted else command.allow
     hosts = _checked(host for host in (*export.hosts, *allow) if host.nqn not in gone)
     if command.gateways:
         export = gateways.pinned(state, export, command.gateways)
@@ -128,7 +128,7 @@ def update_export(state: MetaState, command: UpdateExport) -> Done:
     return Done(changed=True)
 
 
-def with_omitted(export: Export, allow: Iterable[ExportHost]) -> tuple[ExportHost, ...]:
+def _with_omitted(export: Export, allow: Iterable[ExportHost]) -> tuple[ExportHost, ...]:
     """The hosts that the export admits already keep their keys, unless they get new ones, and stay
     read-only. Raises RefusedError.
     """

@@ -60,15 +60,15 @@ class NewSnapshot:
     name: str  # the part after "@"; a hidden snapshot needs none
 
 
-def policy_group_size_max(state: MetaState) -> int:
-    """Older metaservers would refuse a larger group, and reach another state (R16)."""
+def _policy_group_size_max(state: MetaState) -> int:
+    """An older log must replay with the limit that its release had (R16)."""
     return POLICY_GROUP_SIZE_MAX if state.log_version >= LOG_0_6 else GROUP_SIZE_MAX
 
 
 def volumes_of(state: MetaState, command: BeginSnapshots) -> list[Volume]:
     """The volumes that the command names. Raises RefusedError if it cannot be carried out."""
     is_policys = command.schedule.startswith(POLICY_MARK)
-    most = policy_group_size_max(state) if is_policys else GROUP_SIZE_MAX
+    most = _policy_group_size_max(state) if is_policys else GROUP_SIZE_MAX
     if not 1 <= len(command.snapshots) <= most:
         refuse_invalid(f"One request takes 1 to {most} snapshots, not {len(command.snapshots)}.")
     refuse_invalid(check_labels(command.labels))

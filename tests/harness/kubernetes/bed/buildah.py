@@ -22,7 +22,7 @@ BASE = "docker.io/library/debian:13-slim"
 BASE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 # The Dockerfile of a release may name an older base.
-_SUITES = {BASE: "trixie", "docker.io/library/debian:12-slim": "bookworm"}
+_SUITES = {BASE: "trixie"}
 _BASE_ENVIRONMENT = [
     f"PATH={BASE_PATH}",
     # As in tools/lib.sh. With pip's temporary build directory, ccache would find nothing again.

@@ -34,7 +34,7 @@ def test_a_token_keeps_its_kind_and_ends_with_its_secret():
 def test_a_token_for_services_is_one_for_nodes_and_names_them():
     token = JoinToken.issue(b"o" * 32, ["127.0.0.1:1"], 2**33, services=["share-server"])
     assert JoinToken.parse(token.text) == token
-    assert token.token_id.endswith(".node")  # all that older metaservers look at
+    assert token.token_id.endswith(".node")
     assert token.admits(["share-server"])
     assert not token.admits(["share-server", "worker"])
     assert not TOKEN.admits(["gateway"])

@@ -55,7 +55,7 @@ async def test_an_attach_is_not_answered_while_one_copyset_is_silent(cluster: Cl
     silent = cluster.stores[0]
     silent.leads = lambda _: False
     request = pb.AttachVolumeRequest(
-        knows_exact_size=True, name="a", holder="h", mode=pb.ATTACH_MODE_EXCLUSIVE
+        name="a", holder="h", mode=pb.ATTACH_MODE_EXCLUSIVE, steal=False
     )
     request.header.request_id = b"R" * 16
     with pytest.raises(CurveTimeoutError) as failed:
@@ -76,7 +76,7 @@ async def test_an_attach_says_that_there_is_no_room_for_its_fence(cluster: Clust
     await cluster.create("a", WIDE_BYTES)
     cluster.stores[0].no_space = True
     request = pb.AttachVolumeRequest(
-        knows_exact_size=True, name="a", holder="h", mode=pb.ATTACH_MODE_EXCLUSIVE
+        name="a", holder="h", mode=pb.ATTACH_MODE_EXCLUSIVE, steal=False
     )
     request.header.request_id = b"R" * 16
     with pytest.raises(NoSpaceError, match="no room for the fences"):

@@ -6,22 +6,18 @@ import asyncio
 import contextlib
 
 import pytest
-from harness.commands.snapshots import World
 
 from curve_py.errors import ConflictError
 from curve_py.proto import gateway_pb2
 from curve_py.proto import meta_pb2 as pb
-from metaserver.domain.old_formats import REQUIRE_FLOOR
-from metaserver.features.attachments.consent import check_raw_attach, may_steal
 
 ENCRYPTED = {"encryption": "luks2"}
 SCRIPT = "host pid {} script.py"
 
 
-async def attach(cluster, holder="old", name="v", mode=pb.ATTACH_MODE_EXCLUSIVE, **fields):
-    request = pb.AttachVolumeRequest(
-        knows_exact_size=True, name=name, holder=holder, mode=mode, **fields
-    )
+async def attach(cluster, holder="app", name="v", mode=pb.ATTACH_MODE_EXCLUSIVE, **fields):
+    fields.setdefault("steal", False)
+    request = pb.AttachVolumeRequest(name=name, holder=holder, mode=mode, **fields)
     return (await cluster.call("AttachVolume", request)).attachment
 
 
@@ -48,25 +44,11 @@ async def in_use(cluster, attachment):
 async def test_a_request_without_a_word_takes_nothing(cluster):
     await create(cluster)
     await attach(cluster, "first")
-    for fields in ({}, {"steal": False}, {"steal": True, "refuse_when_attached": True}):
+    for fields in ({}, {"node_id": "n"}):
         with pytest.raises(ConflictError, match="attached exclusive by first"):
             await attach(cluster, "second", **fields)
     await attach(cluster, "second", steal=True)
-    await attach(cluster, "older agent", node_id="n")  # which sends this only for --steal
-    assert await holders(cluster) == ["older agent"]
-
-
-def test_older_clients_keep_their_rights_until_the_upgrade_is_complete():
-    world = World()
-    world.run(REQUIRE_FLOOR)
-    world.create("v", labels=tuple(ENCRYPTED.items()))
-    request = pb.AttachVolumeRequest(knows_exact_size=True, name="v", mode=pb.ATTACH_MODE_EXCLUSIVE)
-    assert may_steal(world.state, request)
-    check_raw_attach(world.state, request)
-    request.steal = request.raw = False
-    assert not may_steal(world.state, request)
-    with pytest.raises(ConflictError):
-        check_raw_attach(world.state, request)
+    assert await holders(cluster) == ["second"]
 
 
 async def test_a_name_replaces_its_own_attachment_but_no_running_one_of_another_host(cluster):
@@ -142,23 +124,21 @@ async def test_an_encrypted_volume_is_refused_before_its_user_is_touched(cluster
     to_node = {"volume_id": volume.id, "node_id": "n", "mode": pb.ATTACH_MODE_EXCLUSIVE}
     for method, request in (
         ("CreateExport", gateway_pb2.CreateExportRequest(name="v", any_host=True)),
-        ("PublishVolume", pb.PublishVolumeRequest(**to_node, nvme_host=host, raw=False)),
+        ("PublishVolume", pb.PublishVolumeRequest(**to_node, nvme_host=host)),
     ):
         with pytest.raises(ConflictError, match="is encrypted"):
             await cluster.call(method, request)
     first = await attach(cluster, "app", raw=True)
     for fields in (
         {},
-        {"raw": False, "steal": False},
-        {"raw": False, "steal": True, "node_id": "n"},
-        {"raw": False, "mode": pb.ATTACH_MODE_READ_ONLY},
+        {"raw": False},
+        {"steal": True, "node_id": "n"},
+        {"mode": pb.ATTACH_MODE_READ_ONLY},
     ):
         with pytest.raises(ConflictError, match="is encrypted"):
             await attach(cluster, "app", **fields)
     await attach(cluster, "successor", raw=False, continues_attachment_id=first.id)
-    await attach(cluster, "older agent", node_id="n")
-    await attach(cluster, "older worker", mode=pb.ATTACH_MODE_READ_ONLY)
-    assert await holders(cluster) == ["older agent", "older worker"]
+    assert await holders(cluster) == ["successor"]
 
 
 async def test_a_volume_that_its_user_has_decrypted_is_marked(cluster):
@@ -169,7 +149,8 @@ async def test_a_volume_that_its_user_has_decrypted_is_marked(cluster):
         await attach(cluster, raw=False)
 
 
-async def test_a_client_before_0_4_is_told_to_upgrade(cluster):
+async def test_a_client_below_the_floor_is_told_to_upgrade(cluster):
     request = pb.AttachVolumeRequest(name="v", holder="old", mode=pb.ATTACH_MODE_EXCLUSIVE)
+    request.knows_exact_size = True  # all that release 0.5.0 says about itself
     with pytest.raises(ConflictError, match="too old"):
         await cluster.call("AttachVolume", request)

@@ -38,7 +38,7 @@ async def test_a_missing_zone_is_that_of_the_chunkservers_or_of_the_node(cluster
     assert place(await attach(host="server-1")) == ("server-1", "b")
     assert place(await attach(host="server-1", zone="x")) == ("server-1", "x")
     assert place(await attach(host="diskless")) == ("diskless", "c")
-    assert place(await attach(node_id="diskless")) == ("diskless", "c")  # an older agent
+    assert place(await attach(node_id="diskless")) == ("diskless", "c")
     assert place(await attach(host="stranger")) == ("stranger", "")
     assert place(await attach()) == ("", "")
 

@@ -19,7 +19,6 @@ from curve_py.proto import gateway_pb2 as pb
 from curve_py.proto import meta_pb2
 from curve_py.proto.health_pb2 import GetHealthRequest
 from metaserver.features.gateways import convert as convert_gateways
-from metaserver.features.gateways import rpc as gateway_rpc
 from metaserver.features.gateways.commands.gateways import Trouble
 from metaserver.features.gateways.heartbeats import LOST_SECONDS, GatewayHeartbeats
 from metaserver.features.gateways.records import Export, ExportHost, ExportPath
@@ -221,14 +220,11 @@ async def test_the_verbs(bed, tmp_path, caplog):
     await eventually_async(lambda: not any(each.exports for each in played))
 
 
-@pytest.mark.parametrize("is_upgraded", [False, True])
-async def test_a_repeated_allow_keeps_what_it_omits(bed, is_upgraded, monkeypatch):
+async def test_a_repeated_allow_keeps_what_it_omits(bed):
     async def entry():
         (host,) = (await bed.gateways.get("v")).hosts
         return host.has_key, host.has_controller_key, host.read_only
 
-    if not is_upgraded:  # the leader then completes the entries itself
-        monkeypatch.setattr(gateway_rpc, "LOG_0_6", 2**31)
     await bed.start("a")
     await bed.gateways.export("v", hosts=[HOST])
     own = new_key()

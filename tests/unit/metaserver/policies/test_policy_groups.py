@@ -15,7 +15,7 @@ from curve_py import clock
 from curve_py.client.policies.options import request_of
 from curve_py.types import CLAIM_LABEL
 from metaserver.domain.layer_ports import NO_HOLD, LayerStep
-from metaserver.domain.log_version import LOG_0_5, LOG_0_6
+from metaserver.domain.log_version import LOG_0_6
 from metaserver.domain.ports import CopysetOutcome
 from metaserver.features.attachments.commands.attaching import AttachVolume
 from metaserver.features.attachments.commands.publications import PublishVolume, RegisterNode
@@ -108,14 +108,12 @@ async def test_the_host_of_an_export_or_a_share_is_its_client(site):
     assert sorted(site.cuts()) == ["data log", "local share", "web"]
 
 
-@pytest.mark.parametrize(("version", "sizes"), [(LOG_0_5, [90, 90, 90]), (LOG_0_6, [90, 180])])
-async def test_a_host_with_too_many_volumes_is_divided_between_namespaces(site, version, sizes):
-    site.state.log_version = version
+async def test_a_host_with_too_many_volumes_is_divided_between_namespaces(site):
     for number in range(270):
         await site.add(f"n{number % 3}-{number}", "h", namespace=f"n{number % 3}")
     await site.run(10)
     cuts = [each.split() for each in site.cuts()]
-    assert sorted(map(len, cuts)) == sizes
+    assert sorted(map(len, cuts)) == [90, 180]
     assert sum(len({name[:2] for name in each}) for each in cuts) == 3
 
 

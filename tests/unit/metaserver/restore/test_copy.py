@@ -23,7 +23,7 @@ from metaserver.domain.results import RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.state_deltas import delta, replay
 from metaserver.domain.state_file import Capture, restore
-from metaserver.domain.survey import HeldCopy
+from metaserver.domain.survey import HeldCopy, SeenStore
 from metaserver.features.access.commands import CreateKey, RevokeKey
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.chunkservers.records import StoreMark
@@ -102,7 +102,7 @@ class World:
         return state, [each.kind for each in lines]
 
     async def describe_store(self, store):
-        return SimpleNamespace(has_annex=self.slot_bytes[store.store_id] > 0)
+        return SeenStore(store, {})
 
     async def read_copy(self, store, *, with_content):
         self.calls += 1
@@ -264,7 +264,7 @@ async def test_a_corrupt_copy_is_written_again(later):
     assert (await world.restored())[0].find_volume("kept", 0)
 
 
-async def test_health_is_told_of_stores_that_cannot_keep_it_but_not_of_older_ones(later):
+async def test_health_is_told_of_stores_that_cannot_keep_it_once_they_have_reported_an_annex(later):
     world = World(3)
     world.slot_bytes = dict.fromkeys(world.ids, 0)
     later(100)

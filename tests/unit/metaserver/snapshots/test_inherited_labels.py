@@ -4,7 +4,7 @@ import pytest
 from harness.commands.snapshots import World
 
 from curve_py.types import ENCRYPTED_LABEL, LABELS_MAX
-from metaserver.domain.old_formats import REQUIRE_FLOOR, RequireFeatures
+from metaserver.domain.old_formats import REQUIRE_STORE_FORMATS, RequireFeatures
 from metaserver.domain.state_file import Capture, restore
 
 OWN = ("team", "red")
@@ -20,7 +20,7 @@ def world():
 
 
 def upgrade(world):
-    world.run(REQUIRE_FLOOR)
+    world.run(REQUIRE_STORE_FORMATS)
     world.state = restore(Capture(world.state).slices())
 
 

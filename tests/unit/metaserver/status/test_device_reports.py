@@ -57,13 +57,10 @@ async def test_the_operator_gets_only_the_pods_of_a_fresh_report(cluster):
     assert not await pods()
 
 
-async def test_only_a_recent_agent_that_stays_silent_is_a_finding(cluster):
+async def test_an_agent_that_stays_silent_is_a_finding(cluster):
     await cluster.ready(copysets=1)
-    for name in ("new", "old"):
-        await cluster.call("CreateVolume", meta_pb2.CreateVolumeRequest(name=name, size_bytes=4096))
-        request = attach_request(name, AttachMode.EXCLUSIVE, "agent", steal=True)
-        request.node_id, request.knows_exact_size = name, name == "new"
-        await cluster.call("AttachVolume", request)
+    await cluster.create("new", 4096)
+    await cluster.attach("new", holder="agent", node_id="new")
     await asyncio.sleep(25)
     assert await subjects(cluster) == ["new/new"]
     async with AsyncMetaClient(cluster.addresses, cluster.client.credential) as client:

@@ -27,7 +27,7 @@ from unit.operator.world.kubernetes import (
 
 from csi_driver.operator.founding import Record
 from csi_driver.operator.node_life import HOSTNAME_LABEL, MANAGED_LABEL
-from csi_driver.operator.places import HANDS_OVER, LEAVING, note_starts, places_of
+from csi_driver.operator.places import LEAVING, note_starts, places_of
 from csi_driver.operator.release import Release
 from csi_driver.operator.servers.keeper import Keeper
 
@@ -124,19 +124,11 @@ class World:
             self.waiting = str(error)
         except Killed:
             self.waiting, self.kills_operator = "The operator is killed.", False
-            self._leave_as_the_previous_release()
             self.keeper = self._new_keeper()
             self.advance(self.random.choice([1, 1, 10]))
         if self.waiting != before or self.api.writes[written:]:
             self.note(f"{self.waiting} {self.api.writes[written:]}")
         self.advance(1 if self.waiting else 5)
-
-    def _leave_as_the_previous_release(self):
-        """That operator notes neither phases nor times."""
-        for name, claim in self.objects[CLAIM].items():
-            for key in (LEAVING, HANDS_OVER):
-                if key in claim["metadata"].get("annotations", {}) and self.random.random() < 0.5:
-                    self.objects.change(CLAIM, name, {"metadata": {"annotations": {key: "true"}}})
 
     def run_until(self, holds, what):
         deadline = self.now + PATIENCE_SECONDS
