@@ -34,7 +34,7 @@ class By(IntEnum):
     COPY_OF = auto()  # image copies, finished or not, by their original
     SOURCE = auto()  # clones
     ATTACHED_TO = auto()  # by node; an attachment without a node has the key ""
-    WATCHED_ON = auto()  # by the node and id of an agent that holds its name
+    WATCHED_ON = auto()  # by the node and id of an agent that holds its name: since 0.4.0
     EXPORTED = auto()  # volumes that an exporter has attached, under the key ""
     PUBLISHED_TO = auto()
     POLICY = auto()  # volumes, by the policies that select them
@@ -267,7 +267,8 @@ def _keys_of(volume: Volume) -> _Keys:
         keys = [(By.POOL_HIDDEN if volume.hidden else By.POOL_VOLUME, volume.pool_id)]
     if volume.attachments:
         keys += {(By.ATTACHED_TO, each.node_id) for each in volume.attachments}
-        keys += {(By.WATCHED_ON, each.agent) for each in volume.attachments if each.node_id}
+        recent = (each for each in volume.attachments if each.node_id and each.knows_exact_size)
+        keys += {(By.WATCHED_ON, each.agent) for each in recent}
         keys += {(By.EXPORTED, "") for each in volume.attachments if each.is_of_exporter}
     if volume.publications:
         keys += {(By.PUBLISHED_TO, each.node_id) for each in volume.publications}

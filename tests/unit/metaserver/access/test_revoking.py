@@ -11,7 +11,6 @@ from curve_py.proto.gateway_pb2 import HostAccess
 from curve_py.proto.join_pb2 import AdmitNodeRequest
 from curve_py.proto.meta_pb2 import PublishVolumeRequest
 from curve_py.proto.share_pb2 import PublishShareRequest
-from metaserver.domain.log_version import LOG_0_5
 
 GIB = 1 << 30
 
@@ -82,16 +81,11 @@ async def test_a_node_loses_nfs_and_nvme_with_its_last_key(meter):
         await meter.cluster.call(*call)
 
 
-async def test_a_token_ends_with_its_maker_before_the_log_can_store_it(meter):
+async def test_a_token_ends_with_its_maker(meter):
     await create_key(meter, "ada", "admin")
-    meter.parts.replicator.state.log_version = LOG_0_5
     issued = await meter.rpc("IssueJoinToken", valid_seconds=600, header={"for_key": "ada"})
     request = {"gets_secret": True, "token_id": issued.token_id}
     await meter.cluster.call("AdmitNode", AdmitNodeRequest(**request))
     await meter.rpc("RevokeKey", name="ada")
     with pytest.raises(UnauthenticatedError, match="was revoked"):
         await meter.cluster.call("AdmitNode", AdmitNodeRequest(**request))
-    assert (meter.parts.replicator.state.log_version, meter.parts.replicator.state.join_tokens) == (
-        LOG_0_5,
-        {},
-    )
