@@ -217,16 +217,6 @@ def test_its_stores_grow_once_they_are_at_the_floor(old, tmp_path):
     check_after_a_checkpoint(old, expected)
 
 
-@pytest.mark.parametrize("old", ["0.5.0"], indirect=True)
-def test_completing_the_upgrade_turns_tls_for_data_on_once(old):
-    old.curve("up")
-    for is_first in (True, False):
-        old.curve("security", "data-tls", "off")
-        assert ("is being turned on" in old.run("feature", "enable", json=False).stderr) == is_first
-        with old.connect() as cluster:
-            assert cluster.security().wait().data_tls == is_first
-
-
 def first_root(store):
     with store.open("rb") as file:
         return os.pread(file.fileno(), 4 * KIB, 128 * KIB)

@@ -57,8 +57,8 @@ TESTS = {
     ],
     "cluster/test_security_changes.py::"
     "test_a_change_waits_for_clients_and_servers_and_outlives_its_leader": ["security open"],
-    "cluster/released/test_stored_cluster.py::"
-    "test_completing_the_upgrade_turns_tls_for_data_on_once": ["feature enable"],
+    "long/test_rolling_upgrade.py::"
+    "test_the_previous_release_follows_a_rise_to_the_floor_and_can_lead_again": ["feature enable"],
     "csi/test_repair.py::test_a_log_that_cannot_be_replayed_is_discarded": ["volume repair"],
     "csi/test_share_commands.py::test_the_life_of_a_share": [
         *("share create", "share resize", "share update", "share delete"),
