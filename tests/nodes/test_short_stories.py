@@ -1,4 +1,4 @@
-"""The fixed stories of CI. They share one cluster on the nodes of a managed pool."""
+"""Fixed stories that share one cluster on the nodes of a managed pool."""
 
 from dataclasses import replace
 
