@@ -146,9 +146,12 @@ stage_newest() {
   return $status
 }
 
-# stage_long FILE [PYTEST ARGUMENT...]: every server is executed and does its own imports, as it does
-# for users.
-stage_long() { TEST_FORKS=0 run_pytest long 1 "$@"; }
+# stage_long FILE [PYTEST ARGUMENT...]
+stage_long() {
+  # In these tests every server is executed and does its own imports, as it does for users.
+  [[ $1 != tests/long/* ]] || export TEST_FORKS=0
+  run_pytest long 1 "$@"
+}
 
 # stage_vm [newest-]GUEST [PYTEST ARGUMENT...]
 stage_vm() {

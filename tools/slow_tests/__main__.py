@@ -75,7 +75,7 @@ class Commands:
 
     def _run(self, queue: list[Standing], seconds: float, failures: tuple[Outcome, ...]) -> int:
         steps = Steps(self._checkout.root, self._logs)
-        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, lambda *_: steps.interrupt())
         runner = Runner(self._checkout, self._ledger, steps, seconds)
         runner.run(queue)
@@ -127,6 +127,8 @@ def main() -> int:
     except RefusedError as error:
         print(f"tools/test: {error}", file=sys.stderr)
         return 1
+    except BrokenPipeError:  # as after `tools/test --list | head`
+        os._exit(128 + signal.SIGPIPE)
 
 
 if __name__ == "__main__":
