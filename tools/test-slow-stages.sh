@@ -47,6 +47,10 @@ set_up_pytest() {
 set_up() {
   tools/install-deps
   case $1 in
+    native)
+      tools/fetch-fio
+      build_native
+      ;;
     seeds) CURVE_TARGET=curve_sim build_native ;;
     sanitize-sim)
       CURVE_TARGET=curve_sim build_native
@@ -78,6 +82,21 @@ set_up() {
 }
 
 tear_down() { [ "$1" != kubernetes ] || tools/kubernetes down; }
+
+# run_ctest DIRECTORY NAME [CTEST OPTION...]: many of the tests wait for a disk or a timer.
+run_ctest() {
+  local directory=$1 name=$2 status=0
+  shift 2
+  ctest --test-dir "$directory" "$@" --no-tests=ignore --output-on-failure -j $((2 * CURVE_JOBS)) \
+    --output-junit "$results/$name.xml" >"$results/$name.log" 2>&1 || status=$?
+  # What is left: the failures with their output, and the sum.
+  grep -vE '^ *[0-9]+/[0-9]+ Test.* Passed |^ +Start +[0-9]|^(Internal|Test project|Total Test|$)' \
+    "$results/$name.log" || true
+  count_report "$name" || status=$?
+  return $status
+}
+
+stage_native() { run_ctest "$CURVE_BUILD" native; }
 
 stage_seeds() { run_sim "$CURVE_BUILD" "$2" --start "$1"; }
 

@@ -59,23 +59,8 @@ stage_lint() {
   [ ! -e "$results/lint-failed" ]
 }
 
-# run_ctest DIRECTORY NAME [CTEST OPTION...]: many of the tests wait for a disk or a timer.
-run_ctest() {
-  local directory=$1 name=$2 status=0
-  shift 2
-  ctest --test-dir "$directory" "$@" --no-tests=ignore --output-on-failure -j $((2 * CURVE_JOBS)) \
-    --output-junit "$results/$name.xml" >"$results/$name.log" 2>&1 || status=$?
-  # What is left: the failures with their output, and the sum.
-  grep -vE '^ *[0-9]+/[0-9]+ Test.* Passed |^ +Start +[0-9]|^(Internal|Test project|Total Test|$)' \
-    "$results/$name.log" || true
-  count_report "$name" || status=$?
-  return $status
-}
-
-stage_native() {
-  build_native "$CURVE_BUILD"
-  run_ctest "$CURVE_BUILD" native
-}
+# The GoogleTest programs take a fifth of CI's time, and most commits leave their result as it is.
+stage_native_if_due() { as_one_test tools/test --slow run-if-due native; }
 
 # run_sim DIRECTORY SEEDS [OPTION...]: that many runs of each simulation; one that fails prints how
 # to reproduce it.

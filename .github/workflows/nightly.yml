@@ -27,7 +27,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [long, seeds, sanitize-sim, sanitize, tsan, mutants, vm, kubernetes, newest, models, fuzz, aarch64]
+        stage: [native, long, seeds, sanitize-sim, sanitize, tsan, mutants, vm, kubernetes, newest, models, fuzz, aarch64]
     uses: ./.github/workflows/run.yml
     with:
       command: tools/test --only ${{ matrix.stage }}

@@ -47,14 +47,14 @@ class Commands:
         say(_summary(standings))
         return 1 if blocking else 0
 
-    def run_named(self, names: list[str]) -> int:
-        """Runs in the checkout as it is. Of a stage or folder, it leaves out what has passed."""
+    def run_named(self, names: list[str], repeated: list[str]) -> int:
+        """Runs in the checkout as it is. A part that has passed runs only if it is `repeated`."""
         queue = []
         for each in self._standings(names):
             has_passed = each.state is State.PASSED and not why_unrecorded(
                 each.part, self._checkout
             )
-            if has_passed and each.part.name not in names:
+            if has_passed and each.part.name not in repeated:
                 say(f"== {each.part.name} has passed on the same code")
             else:
                 queue.append(each)
@@ -114,7 +114,9 @@ def _run_command(command: str, words: list[str], records: Path, logs: Path) -> i
         case "check-release", []:
             return Commands(records, logs).check_release()
         case "run", names:
-            return Commands(records, logs).run_named(names)
+            return Commands(records, logs).run_named(names, repeated=names)
+        case "run-if-due", names:
+            return Commands(records, logs).run_named(names, repeated=[])
         case "next", [minutes, *names]:
             return Commands(records, logs).run_next(int(minutes), names)
     raise RefusedError(f"unknown command {command}; see tools/test --help")

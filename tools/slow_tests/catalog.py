@@ -47,6 +47,7 @@ class Stage:
 STAGES = {
     stage.name: stage
     for stage in (
+        Stage("native", 3, 6, 1),
         Stage("long", 4, 5, 1, lanes=3),  # These tests mostly wait.
         Stage("seeds", 12, 3, 1),
         Stage("sanitize-sim", 2, 6, 1),
@@ -88,6 +89,7 @@ LONG_MARK = "mark.long"
 SYSTEM_MARK = re.compile(r"mark\.system|minio|seaweed")
 
 _REQUIREMENTS = {
+    "native": Requirement.FINAL_NATIVE,
     "seeds/1-1000": Requirement.FINAL_NATIVE,
     "seeds/1001-2000": Requirement.FINAL_NATIVE,
     "mutants": Requirement.FINAL_NATIVE,
@@ -180,7 +182,7 @@ def _native_parts() -> Iterator[Part]:
         yield Part(name, NATIVE, (str(first), str(_SEEDS_PER_PART)))
     for number in range(1, _MUTANT_PARTS + 1):
         yield Part(f"mutants/{number}", (*NATIVE, "tools/sim"), (str(number), str(_MUTANT_PARTS)))
-    for name in ("sanitize-sim", "sanitize", "tsan"):
+    for name in ("native", "sanitize-sim", "sanitize", "tsan"):
         yield Part(name, NATIVE)
     yield Part("fuzz", (*NATIVE, "tests/fuzz", "tools/fuzz"))
     yield Part("models", ("docs/models", "tools/model"))

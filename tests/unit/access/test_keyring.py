@@ -82,6 +82,7 @@ JSON = st.recursive(
 
 
 @given(st.sampled_from([STRICT, KEY]), st.data())
+@pytest.mark.long
 def test_a_damaged_text_is_read_or_refused(held, data):
     fields = json.loads(encode(held))
     text = json.dumps(fields | {data.draw(st.sampled_from(sorted(fields))): data.draw(JSON)})

@@ -74,6 +74,7 @@ def test_a_long_chain_sends_little_and_leaves_little_outdated_data(history):
     assert sum(path.stat().st_size for path in history.files()) < 2.5 * 128 * BLOCK
 
 
+@pytest.mark.long
 def test_an_interrupted_backup_is_incomplete_and_resumes(tmp_path, monkeypatch):
     monkeypatch.setattr(writer, "_SAVE_SECONDS", 0)
     read_again = set()

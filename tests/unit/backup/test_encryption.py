@@ -85,6 +85,7 @@ def test_a_planted_key_gets_no_data_and_stops_no_restore(history, planted):
     assert [each.name for each in Repository(history.url).backups()] == [snapshot.name]
 
 
+@pytest.mark.long
 def test_a_plain_backup_does_not_complete_behind_the_first_encrypted_one(tmp_path):
     refused = []
     for step, history, _, second in at_each_step(tmp_path):

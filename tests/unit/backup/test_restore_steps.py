@@ -54,6 +54,7 @@ def test_restores_read_each_pack_once(chain, tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("step_bytes", [BLOCK, 8 * MIB])
+@pytest.mark.long
 def test_a_restore_can_resume_after_each_step(chain, step_bytes):
     reader, done, wanted = reader_of(chain), {}, chain.snapshots[-1].blocks
     for step in reader.steps(0, step_bytes):

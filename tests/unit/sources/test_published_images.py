@@ -214,6 +214,7 @@ REFUSED = {
 
 
 @pytest.mark.parametrize("name", REFUSED)
+@pytest.mark.long
 def test_the_command_of_a_refusal_leads_to_the_disk(content, name):
     command, cause, result = REFUSED[name]
     shell(f'F="{name}"; {command}')

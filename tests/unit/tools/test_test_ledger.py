@@ -26,7 +26,8 @@ noted() {
 }
 set_up() { noted "up-$1"; }
 tear_down() { noted "down-$1"; }
-for each in sanitize_sim sanitize fuzz tsan mutants vm aarch64 newest models; do
+stage_prepare() { :; }
+for each in native sanitize_sim sanitize fuzz tsan mutants vm aarch64 newest models; do
   eval "stage_$each() { noted $each; }"
 done
 stage_seeds() { noted "seed$1"; }
@@ -39,7 +40,7 @@ FILES = """
     tests/cluster/hosts/test_packages.py tests/kubernetes/test_life_cycle.py
     tests/kubernetes/test_upgrade_from_release.py tests/kubernetes/test_qos.py
 """
-FINAL_NATIVE = {"seeds/1-1000", "seeds/1001-2000", "sanitize", "sanitize-sim", "tsan"}
+FINAL_NATIVE = {"native", "seeds/1-1000", "seeds/1001-2000", "sanitize", "sanitize-sim", "tsan"}
 FINAL_NATIVE |= {f"mutants/{number}" for number in range(1, 13)}
 FINAL_PRODUCT = {
     "long/rolling_upgrade",
@@ -106,10 +107,13 @@ class Clone:
         return [step for step in self.steps() if not step.startswith(("up-", "down-"))]
 
     def pass_all(self):
-        checkout = Checkout(self.root)
-        for part in catalog.parts_of(self.root):
-            digest = checkout.digest(part.covered)
-            self.ledger.record(Result(part.name, True, "2020-01-09", "0.7.0", "abc", digest, 1))
+        digest = Checkout(self.root).digest
+        results = (
+            Result(part.name, True, "2020-01-09", "0.7.0", "abc", digest(part.covered), 1)
+            for part in catalog.parts_of(self.root)
+        )
+        (self.root / "tests/records").mkdir(exist_ok=True)
+        (self.root / "tests/records/ledger.txt").write_text("\n".join(map(str, results)))
 
     def change(self, part, **fields):
         self.ledger.record(dataclasses.replace(self.ledger.read()[part], **fields))
@@ -145,6 +149,18 @@ def test_a_stage_resumes_but_a_part_that_is_named_runs_again(clone):
     assert clone.run("--only kubernetes") == ["test_qos"]
     assert clone.run("--only kubernetes") == []
     assert clone.run("--only kubernetes/qos") == ["test_qos"]
+
+
+def test_ci_runs_the_native_tests_unless_they_have_passed_on_the_same_code(clone):
+    assert clone.run("--only native-if-due") == ["native"]
+    clone.commit("curve_py/a.py")
+    assert clone.run("--only native-if-due") == []
+    clone.edit("native/a.cc")
+    clone.hook("native", "false")
+    assert clone.run("--only native-if-due", 1) == ["native"]
+    clone.commit()
+    for _ in range(2):
+        assert clone.run("--only native-if-due", 1) == ["native"]
 
 
 def test_a_release_requires_each_part_on_the_code_that_matters_to_it(clone):

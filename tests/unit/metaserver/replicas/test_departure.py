@@ -53,7 +53,7 @@ def notes(setup):
 
 
 @pytest.mark.parametrize("hosts", ["abcabc", "abcdab"])
-@pytest.mark.parametrize("story", range(2))
+@pytest.mark.parametrize("story", [0, pytest.param(1, marks=pytest.mark.long)])
 async def test_no_story_puts_a_majority_on_one_host(hosts, story):
     random.seed(random.random() + story)
     placing = [Story.host_is_down_for_long, Story.changes_its_host, Story.drained_or_not]

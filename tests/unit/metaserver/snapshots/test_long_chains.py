@@ -58,7 +58,7 @@ async def copy(leader, numbers):
         await leader.clone("a", f"c{number}")
 
 
-@pytest.mark.parametrize("version", [LOG_0_4, LOG_0_5])
+@pytest.mark.parametrize("version", [pytest.param(LOG_0_4, marks=pytest.mark.long), LOG_0_5])
 async def test_copies_and_snapshots_of_a_volume_in_use_never_end(leader, version):
     leader.state.log_version = version
     await copy(leader, range(layers_max(leader.state) - FLATTEN_AT))
@@ -71,6 +71,7 @@ async def test_copies_and_snapshots_of_a_volume_in_use_never_end(leader, version
     assert not warnings(leader)
 
 
+@pytest.mark.long
 async def test_without_space_nothing_is_flattened_and_snapshots_keep_their_room(leader):
     report(leader, used_percent=84)
     await copy(leader, range(layers_max(leader.state) - CLONES_END_AT))
