@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import gc
 import os
 import shutil
+import socket
 import subprocess
 
 import pytest
@@ -31,6 +33,7 @@ os.environ.update(
 os.environ["CURVE_ROOT"] = "/nonexistent"  # hides a cluster that this host has joined
 
 CLONE_NEWNS = 0x20000
+STORED_IMAGE_PORT = 18020  # IMAGE_ADDRESS in cluster/released/additions.py
 
 
 def pytest_configure(config):
@@ -39,6 +42,18 @@ def pytest_configure(config):
     """
     if hasattr(config, "workerinput") and ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0:
         subprocess.run(["mount", "--make-rslave", "/"], check=True)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _keep_the_port_of_the_stored_image():
+    """The stored releases load an image from a fixed port. While this socket is bound, no cluster
+    takes that port for a free one, and so none listens there on all addresses.
+    """
+    with socket.socket() as keeper:
+        keeper.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)  # for the other workers
+        with contextlib.suppress(OSError):  # Only the stored releases' tests need the port.
+            keeper.bind(("127.0.0.1", STORED_IMAGE_PORT))
+        yield
 
 
 def pytest_itemcollected(item):

@@ -20,7 +20,7 @@ from curve_py.proto.gateway_pb2 import GatewayHeartbeatRequest
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 IMAGE = b"".join(f"image {at}\n".encode().rjust(4096, b".") for at in range(0, 4 * MIB, 4096))
-IMAGE_ADDRESS = ("127.0.1.0", 18020)
+IMAGE_ADDRESS = ("127.0.1.0", 18020)  # stored in each release; tests/conftest.py keeps it free
 IMAGE_PATH = "/image?signature=sealed"  # the cluster stores the query only as a sealed secret
 # Each of these needs a page of the map, and a store's pool has fewer pages than that.
 SCATTERED = range(0, GIB, 4 * MIB)
