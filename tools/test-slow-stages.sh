@@ -14,9 +14,11 @@ exec_slow_tests() {
 # run_step FUNCTION [ARGUMENT...]: runs a function of this file for tools/slow_tests, and exits.
 run_step() {
   unset CURVE_RESULTS # A test may start tools/test itself.
-  touch "$results/failures"
+  touch "$results"/{counts,failures}
   trap 'cat "$results/failures"' EXIT
   "$@"
+  awk '{ passed += $1; skipped += $3 } END { exit !passed && skipped }' "$results/counts" ||
+    unavailable "all its tests were skipped; tests/allowed-skips.toml says what they need"
   exit
 }
 

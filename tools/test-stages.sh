@@ -134,9 +134,7 @@ run_pytest() {
   scratch=$(mktemp -d "${TMPDIR:-/tmp}/curve-test.XXXXXX")
   unset PYTHONDONTWRITEBYTECODE # or each worker would compile every test again
   # PYTHONSAFEPATH: `python -m` takes the installed package too, not the checkout that it stands in.
-  # XDG_RUNTIME_DIR: where the tests' clusters agree on ports (curve_py/local/ports.py).
   CURVE_TEST_RUN=$mark CURVE_BUILD=$CURVE_BUILD PATH=$bin:$PATH PYTHONSAFEPATH=1 \
-    XDG_RUNTIME_DIR=$scratch \
     "$bin/pytest" "${@:3}" --quiet --numprocesses="$2" --dist=loadfile --no-loadscope-reorder \
     --junitxml="$results/$1.xml" --basetemp="$scratch/t" || status=$?
   count_report "$1" || status=$?

@@ -1,4 +1,4 @@
-# `tools/test --all`, with a job for each slow stage, because GitHub ends a job after six hours.
+# CI and the slow parts, with a job for each slow stage, because GitHub ends a job after six hours.
 name: Nightly
 
 on:
@@ -30,5 +30,5 @@ jobs:
         stage: [native, long, seeds, sanitize-sim, sanitize, tsan, mutants, vm, kubernetes, newest, models, fuzz, aarch64]
     uses: ./.github/workflows/run.yml
     with:
-      command: tools/test --only ${{ matrix.stage }}
+      command: tools/test --next 300 --only ${{ matrix.stage }}
       artifact: results-${{ matrix.stage }}

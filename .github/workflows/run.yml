@@ -85,6 +85,7 @@ jobs:
           path: |
             build/results
             build/parts
+            build/next/build/parts
             tests/records
             dist
           if-no-files-found: ignore

@@ -16,7 +16,7 @@ from slow_tests import RefusedError, catalog
 from slow_tests.checkout import Checkout
 from slow_tests.ci_choice import CiChoice
 from slow_tests.ledger import Ledger
-from slow_tests.runner import NARROWING_VARIABLES, Runner, say, why_unrecorded
+from slow_tests.runner import NARROWING_VARIABLES, Runner, narrowing_variable, say
 from slow_tests.standing import Standing, State, judge, most_urgent_first
 from slow_tests.steps import Outcome, Steps
 
@@ -36,7 +36,7 @@ class Commands:
         standings = self._standings(names)
         for standing in standings:
             say(str(standing))
-        say(_summary(standings))
+        say(_summary(self._standings([])))
         return 0
 
     def check_release(self) -> int:
@@ -51,10 +51,8 @@ class Commands:
         """Runs in the checkout as it is. A part that has passed runs only if it is `repeated`."""
         queue = []
         for each in self._standings(names):
-            has_passed = each.state is State.PASSED and not why_unrecorded(
-                each.part, self._checkout
-            )
-            if has_passed and each.part.name not in repeated:
+            is_same = self._checkout.is_committed(each.part.covered) and not narrowing_variable()
+            if each.state is State.PASSED and is_same and each.part.name not in repeated:
                 say(f"== {each.part.name} has passed on the same code")
             else:
                 queue.append(each)
@@ -65,7 +63,7 @@ class Commands:
             os.environ.pop(variable, None)
         self._ledger.keep_only({part.name for part in self._parts})
         queue = most_urgent_first(self._standings(names))
-        say(f"== commit {self._checkout.commit[:8]}: {len(queue)} parts are due")
+        say(f"== commit {self._checkout.commit[:8]}; parts that are due: {len(queue)}")
         return self._run(queue, 60 * minutes, failures=(Outcome.FAILED,))
 
     def _standings(self, names: list[str]) -> list[Standing]:
@@ -86,7 +84,7 @@ class Commands:
         left = [each for each in queue if each.part.name not in runner.outcomes]
         if left:
             shortest = math.ceil(min(each.expected_seconds for each in left) / 60)
-            say(f"{len(left)} parts have not run. The shortest takes {shortest} min after set-up.")
+            say(f"Parts left for a longer run: {len(left)}. The shortest takes {shortest} min.")
         say(_summary(self._standings([])))
         if failed:
             say(f"failed parts: {' '.join(failed)}")
@@ -97,8 +95,9 @@ class Commands:
 def _summary(standings: list[Standing]) -> str:
     counts = Counter(each.state for each in standings)
     states = ", ".join(f"{counts[state]} {state.name.lower()}" for state in State if counts[state])
-    blocking = sum(each.blocks_release for each in standings)
-    return f"The ledger has {states}. A release still requires {blocking} of these parts."
+    blocking = [each for each in standings if each.blocks_release]
+    hours = sum(each.expected_seconds / each.part.stage.lanes for each in blocking) / 3600
+    return f"The ledger has {states}. A release requires {len(blocking)} more, about {hours:.1f} h."
 
 
 def _run_command(command: str, words: list[str], records: Path, logs: Path) -> int:
@@ -127,7 +126,7 @@ def main() -> int:
     try:
         return _run_command(command, words, Path(records), Path(logs))
     except RefusedError as error:
-        print(f"tools/test: {error}", file=sys.stderr)
+        print(f"test: {error}", file=sys.stderr)
         return 1
     except BrokenPipeError:  # as after `tools/test --list | head`
         os._exit(128 + signal.SIGPIPE)

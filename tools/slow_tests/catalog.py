@@ -16,11 +16,12 @@ from slow_tests import RefusedError
 from slow_tests.ci_choice import CiChoice
 
 NATIVE = ("native", "cmake", "CMakeLists.txt")
-# Everything that ships, or decides what a package or the image contains.
+# Everything that ships, apart from the manual, and the scripts that package it.
 PRODUCT = (
     *NATIVE,
     *("curve_py", "metaserver", "chunkserver", "csi_driver", "node_agent", "deploy"),
     *("pyproject.toml", "tools/constraints.txt", "tools/package", "tools/packaging"),
+    *("tools/lib.sh", "tools/cross.sh", "tools/fetch-ganesha", "tools/doctools/man_pages.py"),
     *("tools/bench/suites", ":!native/sim", ":!native/*_test.cc", ":!native/*/testing/*"),
 )
 
@@ -147,7 +148,10 @@ def select(parts: list[Part], names: list[str]) -> list[Part]:
     """The parts that are named, or that lie in a stage or folder that is named."""
     for name in names:
         if not any(part.is_within(name) for part in parts):
-            raise RefusedError(f"there is no stage or part {name}; tools/test --list prints them")
+            raise RefusedError(
+                f"there is no stage or part {name}. "
+                "tools/test --help names the stages of CI, and --list the slow parts."
+            )
     return [part for part in parts if any(map(part.is_within, names))]
 
 

@@ -41,7 +41,7 @@ class Ledger:
         self._path = folder / "ledger.txt"
 
     def read(self) -> dict[str, Result]:
-        """Of several lines for one part, as a merge leaves them, the latest counts."""
+        """Of several lines for one part, as a merge leaves them, a failure or the latest counts."""
         lines = self._path.read_text().splitlines() if self._path.exists() else []
         results = []
         for number, line in enumerate(lines, 1):
@@ -66,7 +66,8 @@ class Ledger:
                         f"line {number} of {self._path} is not a result. "
                         "Restore the file with git; only tools/test may write it."
                     )
-        return {each.part: each for each in sorted(results, key=lambda each: each.ended)}
+        results.sort(key=lambda each: (not each.has_passed, each.ended))
+        return {each.part: each for each in results}
 
     def record(self, result: Result) -> None:
         self._change(lambda results: {**results, result.part: result})

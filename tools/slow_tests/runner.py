@@ -20,10 +20,13 @@ from slow_tests.steps import Ending, Outcome, Steps
 
 # A run with one of these tests less or something else than its part's name says.
 NARROWING_VARIABLES = (
-    *("CURVE_AARCH64_SEEDS", "CURVE_WAL_SEEDS", "FUZZ_SECONDS", "GTEST_FILTER", "MIRROR_SEEDS"),
-    *("NODES_PLOT", "NODES_SEED", "NODES_SEEDS", "OPERATOR_SEEDS", "PYTEST_ADDOPTS", "SEAMS_SEED"),
-    *("SIM_SEEDS_SANITIZED", "STORY_SECONDS", "STORY_SEEDS", "UNBOUNDED"),
+    *("CURVE_AARCH64_SEEDS", "CURVE_WAL_SEEDS", "FUZZ_SECONDS", "MIRROR_SEEDS", "NODES_PLOT"),
+    *("NODES_SEED", "NODES_SEEDS", "OPERATOR_SEEDS", "SEAMS_SEED", "SIM_SEEDS_SANITIZED"),
+    *("STORY_SECONDS", "STORY_SEEDS", "UNBOUNDED", "PYTEST_ADDOPTS", "GTEST_FILTER"),
+    *("ASAN_OPTIONS", "LSAN_OPTIONS", "TSAN_OPTIONS", "UBSAN_OPTIONS"),
 )
+# No digest covers the harness and the scripts, but a result must come from the committed ones.
+_MACHINERY = ("tests", "tools", ":!tests/records")
 _FAILURE_LINES = 40
 
 
@@ -31,13 +34,16 @@ def say(text: str) -> None:
     print(f"{text}\n", end="", flush=True)  # in one write, because lanes share the output
 
 
-def why_unrecorded(part: Part, checkout: Checkout) -> str | None:
+def narrowing_variable() -> str | None:
+    return next((name for name in NARROWING_VARIABLES if os.environ.get(name)), None)
+
+
+def _why_unrecorded(part: Part, checkout: Checkout) -> str | None:
     """The reason why a run of this part would not show what the commit does, if there is one."""
-    for variable in NARROWING_VARIABLES:
-        if os.environ.get(variable):
-            return f"{variable} is set"
-    if not checkout.is_committed(part.covered):
-        return f"its files differ from commit {checkout.commit[:8]}"
+    if variable := narrowing_variable():
+        return f"{variable} is set"
+    if not checkout.is_committed((*part.covered, *_MACHINERY)):
+        return f"its files or the tests' scripts differ from commit {checkout.commit[:8]}"
     return None
 
 
@@ -73,14 +79,14 @@ class Runner:
         """Returns whether the stage could be set up. If not, its first part bears the failure."""
         say(f"== setting up {stage.name}")
         first = batch[0].part
-        obstacle = why_unrecorded(first, self._checkout)
+        obstacle = _why_unrecorded(first, self._checkout)  # The set-up builds it into all parts.
         set_up = self._steps.run(f"set-up.{stage.name}", "set_up", stage.name)
         try:
             if set_up.outcome is not Outcome.PASSED:
                 self._conclude(first, set_up, obstacle)
                 return False
             with ThreadPoolExecutor(stage.lanes) as lanes:
-                list(lanes.map(self._run_part, batch))
+                list(lanes.map(lambda each: self._run_part(each, obstacle), batch))
             return True
         finally:
             if set_up.outcome is not Outcome.UNAVAILABLE:
@@ -92,22 +98,22 @@ class Runner:
         if ending.outcome is not Outcome.PASSED:
             self._report(name, ending)
 
-    def _run_part(self, standing: Standing) -> None:
+    def _run_part(self, standing: Standing, obstacle: str | None) -> None:
         part = standing.part
         if self._steps.is_interrupted or not self._fits(standing):
             return
         say(f"== {part.name}")
-        obstacle = why_unrecorded(part, self._checkout)
+        obstacle = obstacle or _why_unrecorded(part, self._checkout)
         function = f"stage_{part.stage.name.replace('-', '_')}"
         ending = self._steps.run(part.name.replace("/", "."), function, *part.arguments)
         self._conclude(part, ending, obstacle)
 
     def _conclude(self, part: Part, ending: Ending, obstacle: str | None) -> None:
-        """`obstacle` is what `why_unrecorded` said before the run."""
+        """`obstacle` is what `_why_unrecorded` said before the run."""
         self._report(part.name, ending)
         if ending.outcome not in (Outcome.PASSED, Outcome.FAILED):
             return
-        if obstacle := obstacle or why_unrecorded(part, self._checkout):
+        if obstacle := obstacle or _why_unrecorded(part, self._checkout):
             say(f"   {part.name} is not recorded, because {obstacle}")
             return
         result = Result(

@@ -215,7 +215,7 @@ def test_next_runs_only_what_fits(clone):
     clone.change("models", has_passed=False, seconds=3000)
     clone.change("fuzz", digest="old", seconds=100)
     assert clone.run("--next 1") == []
-    assert "2 parts have not run. The shortest takes 2 min" in clone.output
+    assert "longer run: 2. The shortest takes 2 min" in clone.output
     assert clone.run("--next 5") == ["fuzz"]
     assert clone.run("--next 55") == ["models"]
 
@@ -243,6 +243,7 @@ def test_next_tests_the_last_commit_at_low_priority_while_the_checkout_changes(c
     ("before", "during", "variables"),
     [
         ("docs/models/raft", "", {}),
+        ("tests/harness/wait.py", "", {}),
         ("docs/models/untracked", "", {}),
         ("README.md", "echo more >>docs/models/raft", {}),
         ("README.md", "", {"PYTEST_ADDOPTS": "-k one"}),
@@ -254,6 +255,25 @@ def test_a_run_that_does_not_show_the_commit_is_not_recorded(clone, before, duri
     assert clone.run("--only models", **variables) == ["models"]
     assert "is not recorded, because" in clone.output
     assert clone.ledger.read() == {}
+
+
+def test_no_part_is_recorded_that_uses_a_build_of_uncommitted_code(clone):
+    clone.edit("native/a.cc")
+    clone.hook("seed1", "git checkout native")
+    assert len(clone.run("--only seeds/1-1000 --only seeds/1001-2000")) == 2
+    assert clone.ledger.read() == {}
+
+
+def test_a_part_that_skips_all_its_tests_has_not_passed(clone):
+    clone.hook("models", "count 0 0 2")
+    clone.hook("fuzz", "count 1 0 2")
+    clone.run("--only models --only fuzz", 1)
+    assert list(clone.ledger.read()) == ["fuzz"]
+
+
+def test_next_in_a_git_hook_leaves_the_checkout_alone(clone):
+    clone.run("--next --only models", GIT_DIR=str(clone.root / ".git"))
+    assert clone.git("branch", "--show-current").strip()
 
 
 def test_a_stage_that_cannot_run_here_gets_no_result(clone):
@@ -290,12 +310,13 @@ def test_an_interrupt_ends_the_part_and_the_bed_and_keeps_earlier_results(clone)
     assert set(clone.ledger.read()) == {"kubernetes/life_cycle", "kubernetes/upgrade_from_release"}
 
 
-def test_writers_at_once_lose_no_result_and_a_merge_keeps_the_latest(tmp_path):
+def test_writers_at_once_lose_no_result_and_a_merge_hides_no_failure(tmp_path):
     results = [Result(f"p{n}", True, "2020-01-02", "1", "c", "d", n) for n in range(50)]
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(Ledger(tmp_path).record, results))
     with (tmp_path / "ledger.txt").open("a") as file:
-        print(dataclasses.replace(results[0], has_passed=False, ended="2020-01-01"), file=file)
+        results[0] = dataclasses.replace(results[0], has_passed=False, ended="2020-01-01")
+        print(results[0], dataclasses.replace(results[1], ended="2020-01-01"), sep="\n", file=file)
     assert set(Ledger(tmp_path).read().values()) == set(results)
 
 
