@@ -11,7 +11,7 @@ count() { echo "$*" >>"$results/counts"; }
 
 # count_report NAME: counts the tests of a JUnit report. Fails if one was skipped without permission.
 count_report() {
-  "$bin/python" tools/count-tests "$results/$1.xml" >>"$results/counts" 2>>"$results/failures"
+  "$(find_python)" tools/count-tests "$results/$1.xml" >>"$results/counts" 2>>"$results/failures"
 }
 
 # check TITLE COMMAND...: one lint check, output only if it fails.
