@@ -17,7 +17,7 @@ from slow_tests import RefusedError
 
 # Six workers need about a sixth of this. The builds, the other stages and lint take the rest of
 # CI's 25 minutes.
-SECONDS_MAX = 6000
+SECONDS_MAX = 4000
 
 _LINE = re.compile(r" *(\d+) +(tests/\S+\.py(::\w+)?) *")
 
