@@ -103,6 +103,7 @@ class Story:
 @pytest.mark.parametrize(
     "seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 30))]
 )
+@pytest.mark.long
 def test_the_sweep_frees_what_a_full_one_does(tmp_path, seed):
     Story(tmp_path, seed).run(60)
 

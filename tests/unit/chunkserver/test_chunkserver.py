@@ -111,6 +111,7 @@ async def test_it_serves_without_any_metaserver(shell: Shell) -> None:
     assert 'curve_rpc_calls_total{method="GetStoreStatus",outcome="ok"} 1.0' in text
 
 
+@pytest.mark.long
 async def test_it_is_ready_from_its_registration_on(cluster, make_store, tmp_path):
     cluster.group.elect(None)
     shell = Shell(make_store(STORE, CLUSTER), tmp_path, cluster.addresses)

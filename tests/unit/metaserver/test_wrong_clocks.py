@@ -173,6 +173,7 @@ async def test_a_whole_retention_on_the_monotonic_clock_needs_no_witness(hosts):
 
 @pytest.mark.parametrize("from_its_start", [False, True])
 @pytest.mark.parametrize(("metaservers", "machines"), [(3, 3), (1, 3), (1, 1)])
+@pytest.mark.long
 async def test_a_clock_that_is_behind_shortens_no_retention(
     hosts, metaservers, machines, from_its_start
 ):

@@ -42,7 +42,9 @@ def play(plot, seeds, monkeypatch):
         world.settle()
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize(
+    "seed", [pytest.param(n, marks=pytest.mark.long) if 5 <= n < 20 else n for n in SEEDS]
+)
 def test_a_sequence_settles_with_one_failure_domain_at_a_time(seed, monkeypatch):
     play(events.anything, [seed], monkeypatch)
 

@@ -205,6 +205,7 @@ def write_container(path, container):
 
 
 @pytest.mark.parametrize("container", CONTAINERS)
+@pytest.mark.long
 def test_each_container_is_read_on_demand_and_not_when_it_is_cut(tmp_path, web, container):
     name = "disk." + container.split()[0].replace("vpc", "vhd")
     content = write_container(path := tmp_path / name, container)
@@ -433,6 +434,7 @@ def test_a_killed_reader_leaves_nothing_behind(tmp_path):
 # --- HTTP ---------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 def test_a_compressed_remote_qcow2_is_read_lazily_and_in_large_requests(tmp_path, web):
     content = write_image(path := tmp_path / "disk.qcow2", "-c", mebibytes=48)
     source = inspect_image(f"{web.url}/disk.qcow2")

@@ -190,6 +190,7 @@ def test_a_partition_that_is_appended_to_an_iso_is_needed():
     assert "its partition 2" in refusal()
 
 
+@pytest.mark.long
 def test_random_data_is_whole_also_with_a_short_signature():
     signatures = [
         (0, b""),

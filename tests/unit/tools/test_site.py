@@ -36,6 +36,7 @@ def test_steps_links_and_anchors_work_as_on_github(tmp_path):
 
 
 @pytest.mark.skipif(not shutil.which("npm"), reason="npm fetches Mermaid")
+@pytest.mark.long
 def test_the_site_has_its_own_mermaid_for_a_page_with_a_diagram(tmp_path):
     html = built_guide(tmp_path, PAGES | {"docs/a.md": "```mermaid\nflowchart LR\n```\n"})
     assert '<div class="mermaid">flowchart LR</div>' in html

@@ -100,6 +100,7 @@ async def test_clones_in_the_trash_give_up_their_layers(leader):
     await leader.take("a@s")
 
 
+@pytest.mark.long
 async def test_a_deep_clone_is_flattened_for_its_own_snapshots(leader):
     count = layers_max(leader.state) - FLATTEN_AT
     await copy(leader, range(count))

@@ -116,6 +116,7 @@ async def test_ok_needs_the_very_agent_that_has_the_attachment(cluster):
 
 
 @pytest.mark.parametrize("holder", ["NBD export a", "NVMe export a", "vhost-user export a"])
+@pytest.mark.long
 async def test_ok_needs_an_exporter_that_watches_its_volume(cluster, holder):
     attachment = await attach(cluster, holder)
     ids = {"volume_id": attachment.volume_id, "attachment_id": attachment.id}
