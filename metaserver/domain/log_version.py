@@ -11,9 +11,9 @@ from dataclasses import fields, is_dataclass
 from typing import Any, TypeVar
 
 # The newest version that each release reads. No release stops between them.
-LOG_0_1, LOG_0_2, LOG_0_3, LOG_0_4, LOG_0_5, LOG_0_6 = 1, 9, 10, 11, 12, 13
+LOG_0_1, LOG_0_2, LOG_0_3, LOG_0_4, LOG_0_5, LOG_0_6, LOG_0_7 = 1, 9, 10, 11, 12, 13, 14
 FLOOR = LOG_0_6  # that of the previous release; only commands and `domain` know older ones
-NEWEST = LOG_0_6
+NEWEST = LOG_0_7
 
 _Class = TypeVar("_Class", bound=type)
 _DECLARED: dict[tuple[type, str], int] = {}

@@ -24,7 +24,6 @@ from curve_py.local.processes import clean_environment, console_script
 from curve_py.proto.meta_pb2 import STOP_NEED_ALL
 from curve_py.records.chunkservers import store_id_bytes
 from curve_py.version import FLOOR_VERSION, VERSION
-from metaserver.domain.log_version import FLOOR, NEWEST
 
 BOUND_SECONDS = 120
 
@@ -205,7 +204,6 @@ def test_the_previous_release_follows_a_rise_to_the_floor_and_can_lead_again(mix
     mixed.old_curve("snapshot", "create", "plain@downgraded")
 
 
-@pytest.mark.skipif(FLOOR == NEWEST, reason="the previous release reads all that this one writes")
 def test_health_names_a_downgrade_that_came_too_late(mixed):
     for name in mixed.metaservers:
         mixed.restart(name)

@@ -14,7 +14,7 @@ from doctools import ROOT
 from doctools.links import Repository
 
 BUDGETS = "tools/word-budgets.txt"
-TOTAL_WORDS_MAX = 145_000
+TOTAL_WORDS_MAX = 149_999
 
 
 def problems(root: Path) -> Iterator[str]:

@@ -1,7 +1,6 @@
 """The cluster's version, with real metaservers and chunkserver shells over fake stores."""
 
 import asyncio
-import sys
 
 import pytest
 from harness.models.metaserver_cluster import CLUSTER, SECRET
@@ -25,10 +24,10 @@ from curve_py.service.joining import JoinToken
 from curve_py.version import FLOOR_VERSION, VERSION
 from metaserver.adapters import log_version
 from metaserver.domain import log_version as versions
-from metaserver.domain import machine, state_file
+from metaserver.domain import machine
 from metaserver.domain.cluster import CompleteUpgrade, InitCluster
 from metaserver.domain.codec import encode_command
-from metaserver.domain.log_version import FLOOR, LOG_0_5
+from metaserver.domain.log_version import FLOOR, LOG_0_5, NEWEST
 from metaserver.domain.old_formats import (
     CONFIRM_STORE_FORMATS,
     REQUIRE_STORE_FORMATS,
@@ -41,8 +40,6 @@ from metaserver.domain.state_file import Capture, restore
 from metaserver.entrypoints import main
 from metaserver.features.members.records import Agreement
 from metaserver.features.volumes.commands.renaming import RenameVolume
-
-NEXT = FLOOR + 1
 
 
 @pytest.fixture
@@ -155,13 +152,8 @@ async def test_no_new_entry_reaches_a_copyset_while_a_store_is_below_the_floor(o
 
 @pytest.fixture
 def next_version(monkeypatch):
-    """This release reads a version above the floor, and the renaming of a volume needs it."""
-    for name, module in list(sys.modules.items()):
-        for constant in ("NEWEST", "LOG_VERSION"):
-            if name.startswith("metaserver.") and hasattr(module, constant):
-                monkeypatch.setattr(module, constant, NEXT)
-    monkeypatch.setattr(state_file, "VERSIONS_READ", (*state_file.VERSIONS_READ, NEXT))
-    monkeypatch.setitem(versions._DECLARED, (RenameVolume, ""), NEXT)
+    """The renaming of a volume needs the version of this release."""
+    monkeypatch.setitem(versions._DECLARED, (RenameVolume, ""), NEWEST)
 
 
 async def test_a_new_cluster_has_the_newest_version_and_needs_only_a_majority(
@@ -170,7 +162,7 @@ async def test_a_new_cluster_has_the_newest_version_and_needs_only_a_majority(
     await cluster.stop(2)
     await cluster.ready()
     state = parts[0].replicator.state
-    assert (state.log_version, stores_are_at_floor(state)) == (NEXT, True)
+    assert (state.log_version, stores_are_at_floor(state)) == (NEWEST, True)
     assert [store.enabled_at_first_replica for store in cluster.stores] == [STORE_FORMATS] * 3
     assert not await is_noticed(cluster)
 
@@ -237,9 +229,9 @@ async def test_only_the_admin_raises_an_upgraded_cluster_above_the_floor(
     assert restore(Capture(replicator.state).slices()).log_version == FLOOR
 
     await enable(None)
-    assert restore(Capture(replicator.state).slices()).log_version == NEXT
+    assert restore(Capture(replicator.state).slices()).log_version == NEWEST
     # The previous release stops at this header.
-    assert b'"version":%d,"counters"' % NEXT in Capture(replicator.state).header()
+    assert b'"version":%d,"counters"' % NEWEST in Capture(replicator.state).header()
     assert not await is_noticed(cluster)
     await cluster.call("RenameVolume", renaming)
 
@@ -258,7 +250,7 @@ async def test_an_incomplete_upgrade_is_completed_with_only_a_majority(incomplet
     assert [each.replicator.state.log_version for each in parts[:2]] == [FLOOR] * 2
     assert not await is_noticed(cluster)
     status = await cluster.call("GetClusterStatus", pb.GetClusterStatusRequest())
-    assert not status.log_awaits_enable
+    assert status.log_awaits_enable
     await run_async(cluster.client, enable_feature(None))
 
 
