@@ -32,7 +32,7 @@ def test_a_page_may_use_its_whole_budget_or_less(tmp_path: Path, budgets: str) -
         ("a.md 6\n", "a.md has 7 words, but a budget of 6"),
         ("", "a.md has 7 words and no budget"),
         ("a.md 7\ngone.md 1\n", "gone.md has a budget, but is no page"),
-        ("a.md 150000\n", "the sum is 145001"),
+        ("a.md 150000\n", "the sum is 150000"),
         ("a.md 7\na.md 8\n", f"{BUDGETS}:2: "),
         ("a.md 7\nb.md 1,000\n", f"{BUDGETS}:2: "),
     ],
