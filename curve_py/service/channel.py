@@ -29,6 +29,7 @@ from curve_py.errors import InvalidError
 from curve_py.service.callers import actor_metadata
 from curve_py.service.channel_watch import watch
 from curve_py.service.connection_options import Options, channel_options
+from curve_py.service.forks import before_connecting
 from curve_py.service.signer import Signer
 from curve_py.volume_map import split_address
 
@@ -43,11 +44,7 @@ _OPTIONS = (
 
 
 def target_of(address: str) -> str:
-    """gRPC's name for "10.0.0.1:7100" or "[::1]:7100"; host names stay as they are.
-
-    Without a name there is nothing to resolve, and no resolver, which may abort the process in a
-    child that was forked meanwhile (grpc/grpc#41975).
-    """
+    """gRPC's name for "10.0.0.1:7100" or "[::1]:7100"; host names stay as they are."""
     try:
         version = ipaddress.ip_address(split_address(address)[0]).version
     except (InvalidError, ValueError):
@@ -220,6 +217,7 @@ class _SigningChannel(ABC):
         return link is not self._link and not self.is_closed
 
     def _connect(self, trusted: str) -> _Link:
+        before_connecting()
         if not trusted:
             return _Link("", self._library.insecure_channel(self._target, self._options))
         authorities = grpc.ssl_channel_credentials(trusted.encode())

@@ -22,7 +22,6 @@ from curve_py.access.credential import Credential
 from curve_py.backoff import Backoff
 from curve_py.errors import (
     BusyError,
-    ClosedError,
     CurveError,
     CurveTimeoutError,
     HostError,
@@ -53,6 +52,7 @@ from curve_py.proto.meta_pb2 import GetClusterInfoRequest
 from curve_py.proto.try_limit_pb2 import TRY_LIMIT_HEALTH, TRY_LIMIT_LONG, TRY_LIMIT_SLOW, try_limit
 from curve_py.service.channel import AsyncSignedChannel, SignedChannel
 from curve_py.service.connection_options import Options
+from curve_py.service.forks import check_not_forked
 from curve_py.service.known_metaservers import KnownMetaservers, known_metaservers
 from curve_py.service.rpc_errors import from_rpc_error, is_answer
 from curve_py.types import PROTOCOL_VERSION, new_uuid
@@ -220,17 +220,6 @@ def _with_header(request: Any) -> Any:
     if not request.header.request_id:
         request.header.request_id = new_uuid()
     return request
-
-
-def check_not_forked(pid: int) -> None:
-    """Raises ClosedError if what `pid` made is used by a child that it forked."""
-    if pid != os.getpid():
-        raise ClosedError(
-            f"This was made by process {pid}, which has forked this one: its connections and "
-            "threads are not here.",
-            "Start processes by `spawn` or `forkserver` (multiprocessing.set_start_method), and "
-            "connect in each.",
-        )
 
 
 class MetaClient:

@@ -36,8 +36,10 @@ def test_a_forked_child_neither_hangs_nor_takes_the_volume_away(cluster) -> None
         opened.write(0, b"a" * 4096)
         child = os.fork()
         if child == 0:
-            raised = 0
-            for call in (lambda: opened.read(0, 4096), connection.status, connection.node):
+            # gRPC's threads would now and then abort the child.
+            raised = 0 if os.listdir("/proc/self/task") == [str(os.getpid())] else 100
+            inherited = (lambda: opened.read(0, 4096), connection.status, connection.node)
+            for call in (*inherited, lambda: cluster.connect().status()):
                 try:
                     call()
                 except ClosedError:
@@ -45,7 +47,7 @@ def test_a_forked_child_neither_hangs_nor_takes_the_volume_away(cluster) -> None
             opened.close()
             connection.close()
             os._exit(raised)
-        assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 3
+        assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 4
         opened.write(4096, b"b" * 4096)
         assert opened.read(0, 8192) == b"a" * 4096 + b"b" * 4096
 

@@ -19,6 +19,7 @@ from curve_py.client.agent.calls import (
 from curve_py.linux.read_ahead import parse_read_ahead
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto.agent_pb2_grpc import NodeAgentStub
+from curve_py.service.forks import before_connecting
 from curve_py.user_files import expand_home
 
 
@@ -27,6 +28,7 @@ class AsyncAgentClient:
 
     def __init__(self, socket: Path | str) -> None:
         self.socket = expand_home(socket).absolute()
+        before_connecting()
         self._channel = grpc.aio.insecure_channel(f"unix:{self.socket}", options=CHANNEL_OPTIONS)
         self._stub = NodeAgentStub(self._channel)
 

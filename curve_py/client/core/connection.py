@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, Self
 from curve_py.access.credential import Credential
 from curve_py.client.core.calls import run
 from curve_py.records.volumes import AttachMode, attach_mode
-from curve_py.service.meta_client import MetaClient, check_not_forked
+from curve_py.service.forks import check_not_forked
+from curve_py.service.meta_client import MetaClient
 
 if TYPE_CHECKING:  # a command that opens no volume does not wait for these imports
     from curve_py.client.core.native import VolumeNode

@@ -32,7 +32,8 @@ from curve_py.client.core.native import (
 from curve_py.client.core.volume_base import VolumeBase
 from curve_py.errors import ClosedError, InvalidError, NoSpaceError, pool_full_error
 from curve_py.records.volumes import AttachMode
-from curve_py.service.meta_client import MetaClient, check_not_forked
+from curve_py.service.forks import check_not_forked
+from curve_py.service.meta_client import MetaClient
 
 
 class Volume(VolumeBase):
