@@ -56,6 +56,7 @@ SCHEDULES_MAX = 8  # of one volume
 EVERY_SECONDS_MIN = 10
 EVERY_SECONDS_MAX = 366 * 86400
 KEEP_MAX = 250  # by all schedules of a volume, so that a chain has room for the next snapshot
+DELETED_MARK = " (deleted)"  # after a name that has passed to another pool or key since
 POLICY_MARK = "policy:"  # and a policy's name, as the name of the schedules that it gives
 POLICY_KEEP_DEFAULT = 7
 

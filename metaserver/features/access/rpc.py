@@ -21,11 +21,12 @@ from curve_py.proto import keys_pb2 as pb
 from curve_py.proto import meta_pb2
 from curve_py.proto.common_pb2 import Empty
 from curve_py.service.callers import caller
-from curve_py.types import EventKind
+from curve_py.types import DELETED_MARK, EventKind
 from metaserver.api import copies
 from metaserver.api.conditions import without_pool
 from metaserver.api.convert import request_id_of, seconds_left
 from metaserver.api.rpc import ALL, CLUSTER_ADMINS, SERVERS, VIEWERS, Calls, rpc, to
+from metaserver.domain.state import MetaState
 from metaserver.features.access.commands import CreateKey, EndToken, RevokeKey, need_key
 from metaserver.features.access.join_tokens import JoinTokens
 from metaserver.features.access.records import EndedToken, KeyRecord
@@ -63,14 +64,14 @@ class KeyCalls(Calls):
             request.name, role, public_keys, clock.now_ms(), request.pool, request.subject
         )
         await self._meta.change(CreateKey(request_id, replace(key, made_by=made_by), request.enrol))
-        return _message(need_key(self._state, request.name))
+        return _message(self._state, need_key(self._state, request.name))
 
     @rpc(to(*VIEWERS, when=without_pool))
     async def ListKeys(self, request: pb.ListKeysRequest, _: Any) -> pb.KeyList:
         keys, after = (await self._replicator.read_barrier()).keys, request.after_name
         tokens = {each.name: each for each in self._tokens.listed()}
         names = heapq.nsmallest(_PAGE_MAX + 1, (n for n in chain(keys, tokens) if n > after))
-        page = [tokens.get(name) or _message(keys[name]) for name in names[:_PAGE_MAX]]
+        page = [tokens.get(name) or _message(self._state, keys[name]) for name in names[:_PAGE_MAX]]
         return pb.KeyList(keys=page, more=len(names) > _PAGE_MAX)
 
     @rpc(CLUSTER_ADMINS)
@@ -93,7 +94,7 @@ class KeyCalls(Calls):
             raise InvalidError("A key cannot adopt its own backups.", "Revoke it with another key.")
         command = RevokeKey(request_id, clock.now_ms(), request.name, request.forget, heir)
         key = await self._revoking.revoke(command, seconds_left(context))
-        state, answer = self._state, _message(key)
+        state, answer = self._state, _message(self._state, key)
         left = (pair for pair in orphans(state, [key]) if pair[1] == key.name)
         answer.backups.CopyFrom(orders_message(state, left))
         return answer
@@ -103,7 +104,7 @@ class KeyCalls(Calls):
         await self._replicator.read_barrier()
         asker = caller.get()
         return (
-            _message(need_key(self._state, asker.key))
+            _message(self._state, need_key(self._state, asker.key))
             if asker and asker.key
             else pb.KeyInfo(role=Role.ADMIN)
         )
@@ -143,7 +144,9 @@ class KeyCalls(Calls):
         )
 
 
-def _message(key: KeyRecord) -> pb.KeyInfo:
+def _message(state: MetaState, key: KeyRecord) -> pb.KeyInfo:
+    maker = state.keys.get(key.made_by)
+    is_namesake = maker is not None and maker.created_at_ms > key.created_at_ms
     return pb.KeyInfo(
         name=key.name,
         role=key.role,
@@ -151,5 +154,5 @@ def _message(key: KeyRecord) -> pb.KeyInfo:
         subject=key.subject,
         created_at_ms=key.created_at_ms,
         revoked_at_ms=key.revoked_at_ms,
-        made_by=key.made_by,
+        made_by=key.made_by + DELETED_MARK if is_namesake else key.made_by,
     )

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from curve_py import clock
 from curve_py.proto import policy_pb2 as pb
+from curve_py.types import DELETED_MARK
 from metaserver.domain import schedules
 from metaserver.domain.key_scope import is_revoked
 from metaserver.domain.policies import is_stopped
@@ -135,6 +136,10 @@ def _own_troubles(state: MetaState, policy: Policy, *, is_empty: bool) -> Iterat
         yield Trouble("late", f"{reason} Update its package tzdata.")
     elif 0 < policy.runs.next_at_ms < clock.now_ms() - _GRACE_MS:
         yield Trouble("late", "Its run has not begun.")
+    for pool in policy.selector.pools:
+        if pool.endswith(DELETED_MARK) and not policy.key_pool:
+            name = pool.removesuffix(DELETED_MARK)
+            yield Trouble("uncovered", f"It selects a deleted pool, and not the new pool '{name}'.")
     # A policy may precede its volumes, but a run for none of the present ones suggests a typo.
     is_narrow = any((policy.selector.pools, policy.selector.namespaces, policy.selector.labels))
     if is_empty and is_narrow and policy.runs.serial and state.plain_volume_count:

@@ -19,6 +19,7 @@ from metaserver.domain.event_texts import Text, changes, joined
 from metaserver.domain.limits import check_name, check_pool_settings
 from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_4, since
 from metaserver.domain.placement import ImpossiblePlacementError, choose_domain
+from metaserver.domain.pool_names import free_name
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING
@@ -72,6 +73,7 @@ def create_pool(state: MetaState, command: CreatePool) -> Pool:
         raise RefusedError(Reason.EXISTS, f"There is a pool '{command.name}' already.")
     count = len(command.placements)
     check_placements(state, command, count, command.replica_count)
+    free_name(state, command.name)
     pool_id = state.counters.next_pool_id
     state.counters.next_pool_id += 1
     unformed = add_copysets(state, command, pool_id, 0)

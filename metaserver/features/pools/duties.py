@@ -21,6 +21,7 @@ from curve_py.types import COPYSETS_MAX
 from metaserver.domain.disks import count_disks, on_found_disks
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.placement import ImpossiblePlacementError, Placement, count_domains, place
+from metaserver.domain.pool_names import check_name_is_free
 from metaserver.domain.ports import ChunkserverGateway, Genesis, UnreachableError
 from metaserver.domain.state import MetaState
 from metaserver.features.chunkservers.commands.lives import domains_after_drain
@@ -111,6 +112,7 @@ class Pools:
         state = await self._replicator.read_barrier()
         command = replace(wanted, growth=Growth.UNSTATED)  # answered from memory, or refused
         if wanted.request_id not in state.remembered and state.pool_of_name(wanted.name) is None:
+            check_name_is_free(state, wanted.name)
             up = self._chunkservers_up(state, wanted.settings)
             growth = wanted.growth
             if not count:

@@ -16,7 +16,7 @@ from metaserver.domain import fates, policies, schedules, transfers
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import joined
 from metaserver.domain.key_scope import in_pool, is_revoked
-from metaserver.domain.log_version import LOG_0_3, since
+from metaserver.domain.log_version import LOG_0_3, LOG_0_7, since
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.snapshot_index import By, Target
 from metaserver.domain.state import MetaState
@@ -110,12 +110,15 @@ def disown(state: MetaState, key: KeyRecord, heir: Owner | None, at_ms: int) -> 
 
 def adoptable(state: MetaState, command: AdoptBackups) -> list[BackupOrder]:
     """Raises RefusedError if the command selects nothing."""
+    volume = state.find_volume(command.volume_name, 0) if state.log_version >= LOG_0_7 else None
 
     def is_selected(order: BackupOrder) -> bool:
         if isinstance(policy := order.record, Policy):
             return transfers.is_paused(state, order.remote) and policy.owner.key == command.key
         is_metadata = not (order.volume_id or order.volume_name)
         is_named = command.metadata if is_metadata else order.volume_name == command.volume_name
+        if volume and order.volume_id not in (0, volume.volume_id):
+            is_named = False  # an earlier volume of that name, in the trash or deleted
         if (owner := order.remote.owner) is None:
             return is_named or command.unowned
         return transfers.is_paused(state, order.remote) and (is_named or owner.key == command.key)
