@@ -150,6 +150,42 @@ def test_a_disk_that_was_shrunk_to_its_last_partition_or_file_system_is_whole(la
     assert "512 B" in refusal()
 
 
+def write_raid_superblock(kind, start, end):
+    magic = struct.pack("<I", 0xA92B4EFC)
+    offset, data = {
+        "1.0": (end - 8192, magic + struct.pack("<I136xQ", 1, (end - start - 8192) // 512)),
+        "0.90": (end - 65536, magic),
+        "Intel": (end - 1024, b"Intel Raid ISM Cfg Sig. "),
+        "DDF": (end - 512, b"\xde\x11\xde\x11"),
+    }[kind]
+    patch(offset, data)
+
+
+@pytest.mark.parametrize("kind", ["1.0", "0.90", "Intel", "DDF"])
+@pytest.mark.parametrize("array", ["mkfs.ext4 -q disk", GPT])
+def test_a_whole_member_of_a_raid_may_begin_like_the_larger_array(array, kind):
+    make(array, 64)
+    os.truncate(DISK, 32 * MIB)
+    write_raid_superblock(kind, 0, 32 * MIB)
+    assert size_of() == 32 * MIB
+    os.truncate(DISK, 31 * MIB)
+    assert "only a part of a disk" in refusal()
+
+
+@pytest.mark.parametrize("kind", ["1.0", "0.90"])
+def test_a_raid_in_a_partition_needs_that_partition_and_the_later_ones(kind):
+    make(f"mkfs.ext4 -q -E offset={MIB} disk 30M", 32)
+    write_mbr((0xFD, 2048, 15 * 2048))
+    write_raid_superblock(kind, MIB, 16 * MIB)
+    os.truncate(DISK, 16 * MIB)
+    assert size_of() == 16 * MIB
+    write_mbr((0xFD, 2048, 15 * 2048), (0x83, 16 * 2048, 2048))
+    assert "its partition 2 reaches 1 MiB" in refusal()
+    write_mbr((0xFD, 2048, 15 * 2048))
+    os.truncate(DISK, 14 * MIB)
+    assert "its partition 1 reaches 2 MiB" in refusal()
+
+
 def test_unused_space_of_an_extended_partition_may_be_missing():
     make(r"printf ',,E\n,8M\n,8M\n' | sfdisk -q disk")
     os.truncate(DISK, 24 * MIB)
