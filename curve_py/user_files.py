@@ -40,13 +40,13 @@ def expand_home(path: Path | str) -> Path:
         ) from None
 
 
-def decode_text(content: bytes) -> str:
+def decode_text(content: bytes, errors: str = "strict") -> str:
     """UTF-8, or UTF-16 with a byte order mark, as PowerShell writes it. The mark is dropped.
 
-    Raises UnicodeDecodeError.
+    Raises UnicodeDecodeError, unless `errors` names another of Python's error handlers.
     """
     is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    return content.decode("utf-16" if is_utf16 else "utf-8-sig")
+    return content.decode("utf-16" if is_utf16 else "utf-8-sig", errors)
 
 
 def key_words(text: str) -> list[str]:

@@ -8,40 +8,42 @@ CurveError.
 from __future__ import annotations
 
 import io
-import posixpath
 import re
 import shlex
 import tarfile
 import zipfile
 import zlib
 from bisect import bisect_right
+from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
-from itertools import islice
 from typing import IO, NamedTuple, cast
 
 from curve_py.backup.blocks import WINDOW_BYTES, Range
 from curve_py.errors import CorruptError, InvalidError
-from curve_py.sources import ova
-from curve_py.sources.file_systems import HEAD_BYTES, content_of
-from curve_py.sources.formats import VMDK_DESCRIPTOR, image_of, is_other, wrapping_of
-from curve_py.sources.partitions import has_table
+from curve_py.sources import ova, staging
+from curve_py.sources.compression import COMMANDS, decompressed
+from curve_py.sources.file import FileSource
+from curve_py.sources.file_systems import HEAD_BYTES
+from curve_py.sources.formats import VMDK_DESCRIPTOR, is_other, unwrapped_name, wrapping_of
+from curve_py.sources.members import File, Member, files_of, listed, shown
 from curve_py.sources.source import Source
 
 MEMBERS_MAX = 1000
 _INDEX_BYTES_MAX = 64 << 20  # of headers, maps of holes and directories, which are kept in memory
+_MEASURED_BYTES_MAX = 64 << 20  # a compressed file that expands further counts as whole sectors
+SEARCHED_LAYERS = 3  # of compressions and archives in a file beside the disk
 UNPACK = {"tar": "tar -xf IMAGE", "zip": "unzip IMAGE"}
-_DISK_NAME = re.compile(
-    r"\.(raw|img|iso|qcow2?|vmdk|a?vhdx?|vdi|qed|hds|ova)(\.(gz|xz|zst|bz2|lz4|gpg|age|[0-9]+))*$"
-)
-# The attributes that macOS adds, a kernel's first file system, and the firmware state of Hyper-V.
-_NO_DISK_NAME = re.compile(r"(^|/)\._[^/]*$|init(rd|ramfs)[^/]*$|\.vmgs$")
-_FIRST_CHUNK = ".000000000"  # of a file that an OVA stores in several members
 _ZIP_METHODS = (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED)  # zipfile bounds the memory of no other
 _UNZIP_METHODS = {9: "Deflate64", zipfile.ZIP_BZIP2: "bzip2"}
+_ZIP_NAME_IS_UTF8 = 0x800
 _NAME_A_DISK = "Name the publisher's disk image, which usually ends in .qcow2, .img or .raw."
+
+
+class _FileTreeError(InvalidError):
+    """The archive holds a tree of files, such as a root file system."""
 
 
 class _Extent(NamedTuple):
@@ -93,40 +95,24 @@ class MemberSource:
 
 
 def disk_in_tar(archive: Source, name: str, progress: Callable[[int, int], None]) -> TarMember:
-    members: list[TarMember] = []
-    paths: list[str] = []
-    with _damage(name), tarfile.open(fileobj=_Reader(archive, name).file(), mode="r:") as tar:
-        while len(paths) <= MEMBERS_MAX and (info := tar.next()):
-            paths.append(info.name)
-            if info.isreg():
-                members.append(member := _tar_member(info))
-                # tarfile miscounts a sparse member with more than 8 GiB of data.
-                end = info.offset_data + sum(each.size_bytes for each in member.extents)
-                tar.offset = end + -end % tarfile.BLOCKSIZE
-                if end > archive.size_bytes:
-                    raise EOFError(f"it ends inside {_shown(info.name)}")
-        _check_paths(name, "tar", paths)
-        # tarfile takes a damaged header for the end of the archive.
-        if any(archive.read(tar.offset, min(512, archive.size_bytes - tar.offset))):
-            raise tarfile.ReadError("the header of a member is invalid")
-        has_end = tar.offset + tarfile.BLOCKSIZE <= archive.size_bytes
-
-    def by_path(these: list[TarMember]) -> dict[str, Source]:
-        return {posixpath.normpath(each.path): MemberSource(archive, each) for each in these}
-
-    def head(member: TarMember) -> bytes:
-        return bytes(MemberSource(archive, member).read(0, min(HEAD_BYTES, member.size_bytes)))
-
-    with _damage(name):
-        joined = _with_chunks_joined(members)
-        if not (ova.check_references(by_path(joined)) or has_end):
+    with _damage(name, "tar"):
+        stored, has_end = _tar_members(archive, name)
+        files = files_of(stored)
+        described = ova.described_disks(files, name)
+        if not (described or has_end):
             raise CorruptError(
                 f"The archive {name} has no end marker, so it may be truncated.",
                 f"Copy it again. If it is known to be whole, unpack it with `{UNPACK['tar']}`.",
             )
-        disk = joined[_choose(name, "tar", [_File(e.path, e.size_bytes, head(e)) for e in joined])]
-        ova.check_digests(by_path(members), posixpath.normpath(disk.path), progress)
-    return disk
+        disk = _choose(name, "tar", files, described)
+        if digests := ova.stated_digests(files, disk, is_described=bool(described)):
+            deque(_read(disk, digests, progress), maxlen=0)
+    extents: list[_Extent] = []
+    offset = 0
+    for chunk in disk.members:
+        extents += [each._replace(offset=offset + each.offset) for each in stored[chunk].extents]
+        offset += chunk.size_bytes
+    return TarMember(disk.path, disk.size_bytes, extents)
 
 
 @contextmanager
@@ -134,40 +120,59 @@ def disk_in_zip(
     archive: Source, name: str, progress: Callable[[int, int], None]
 ) -> Iterator[tuple[str, Iterator[bytes]]]:
     """Yields the disk's path and its content, which raises in place of its end if it is damaged."""
-    reader = _Reader(archive, name)
-    with _damage(name), zipfile.ZipFile(reader.file()) as zipped:
-        reader.has_read_index = True
-        _check_paths(name, "zip", zipped.namelist())
-        members, files = [each for each in zipped.infolist() if not each.is_dir()], []
-        for member in members:
-            _check_readable(name, member)
-            with zipped.open(member) as file:
-                files.append(_File(member.filename, member.file_size, file.read(HEAD_BYTES)))
-        disk = members[_choose(name, "zip", files)]
-
-        def pieces(file: IO[bytes]) -> Iterator[bytes]:
-            for piece in iter(partial(file.read, WINDOW_BYTES), b""):
-                progress(file.tell(), disk.file_size)
-                yield piece
-            if file.tell() != disk.file_size:
-                raise EOFError(f"{_shown(disk.filename)} lacks its end")
-
-        with zipped.open(disk) as file:
-            yield disk.filename, pieces(file)
+    with _damage(name, "zip"), _zip_members(archive, name) as members:
+        files = files_of(members)
+        described = ova.described_disks(files, name)
+        disk = _choose(name, "zip", files, described)
+        digests = ova.stated_digests(files, disk, is_described=bool(described))
+        yield disk.path, _read(disk, digests, progress)
 
 
 def shell_word(path: str) -> str:
     """A member's path as an argument. It is relative, as the tools unpack it."""
-    path = _shown(path).lstrip("/")
+    path = shown(path).lstrip("/")
     return shlex.quote(f"./{path}" if path.startswith("-") else path)
 
 
 def member_name(path: str, archive_name: str) -> str:
-    return f"{_shown(path)} in {archive_name}"
+    return f"{shown(path)} in {archive_name}"
 
 
-def _shown(path: str) -> str:
-    return "".join(each if each.isprintable() and each != "`" else "?" for each in path[:200])
+def _read(
+    disk: File, digests: ova.Digests, progress: Callable[[int, int], None]
+) -> Iterator[bytes]:
+    done_bytes, size_bytes = 0, disk.size_bytes
+    for piece in ova.verified(disk, digests):
+        progress(done_bytes := done_bytes + len(piece), size_bytes)
+        yield piece
+
+
+def _tar_members(archive: Source, name: str) -> tuple[dict[Member, TarMember], bool]:
+    """Returns where each regular file is stored, and whether the archive has its end marker."""
+    stored: list[TarMember] = []
+    paths: list[str] = []
+    with tarfile.open(fileobj=_Reader(archive, name).file(), mode="r:") as tar:
+        while len(paths) <= MEMBERS_MAX and (info := tar.next()):
+            paths.append(info.name)
+            if info.isreg():
+                stored.append(member := _tar_member(info))
+                # tarfile miscounts a sparse member with more than 8 GiB of data.
+                end = info.offset_data + sum(each.size_bytes for each in member.extents)
+                tar.offset = end + -end % tarfile.BLOCKSIZE
+                if end > archive.size_bytes:
+                    raise EOFError(f"it ends inside {shown(info.name)}")
+        _check_paths(name, "tar", paths)
+        # tarfile takes a damaged header for the end of the archive.
+        if any(archive.read(tar.offset, min(512, archive.size_bytes - tar.offset))):
+            raise tarfile.ReadError("the header of a member is invalid")
+        has_end = tar.offset + tarfile.BLOCKSIZE <= archive.size_bytes
+    members: dict[Member, TarMember] = {}
+    for each in stored:
+        source = MemberSource(archive, each)
+        head = bytes(source.read(0, min(HEAD_BYTES, each.size_bytes)))
+        pieces = partial(staging.windows_of, source, lambda done_bytes, size_bytes: None)
+        members[Member(each.path, each.size_bytes, head, pieces)] = each
+    return members, has_end
 
 
 def _tar_member(info: tarfile.TarInfo) -> TarMember:
@@ -177,29 +182,40 @@ def _tar_member(info: tarfile.TarInfo) -> TarMember:
     for offset, size in [(0, size_bytes)] if runs is None else runs:
         if size:
             if not end <= offset < offset + size <= size_bytes:
-                raise tarfile.ReadError(f"the holes of {_shown(info.name)} are invalid")
+                raise tarfile.ReadError(f"the holes of {shown(info.name)} are invalid")
             extents.append(_Extent(offset, stored_offset, size))
             stored_offset, end = stored_offset + size, offset + size
     return TarMember(info.name, size_bytes, extents)
 
 
-def _with_chunks_joined(members: list[TarMember]) -> list[TarMember]:
-    """Raises EOFError for a chunk after a missing one."""
-    joined: list[TarMember] = []
-    chunk_count = 0
-    for each in members:
-        if chunk_count and each.path == f"{joined[-1].path}.{chunk_count:09}":
-            last, chunk_count = joined.pop(), chunk_count + 1
-            moved = [part._replace(offset=part.offset + last.size_bytes) for part in each.extents]
-            size_bytes = last.size_bytes + each.size_bytes
-            joined.append(TarMember(last.path, size_bytes, last.extents + moved))
-        elif re.search(r"\.(?!0{9})0[0-9]{8}$", each.path):
-            raise EOFError(f"it lacks the chunk before {each.path}")
-        else:
-            chunk_count = int(each.path.endswith(_FIRST_CHUNK))
-            path = each.path.removesuffix(_FIRST_CHUNK)
-            joined.append(TarMember(path, each.size_bytes, each.extents))
-    return joined
+@contextmanager
+def _zip_members(archive: Source, name: str) -> Iterator[list[Member]]:
+    def pieces(info: zipfile.ZipInfo) -> Iterator[bytes]:
+        with zipped.open(info) as file:
+            yield from iter(partial(file.read, WINDOW_BYTES), b"")
+            if file.tell() != info.file_size:
+                raise EOFError(f"{shown(info.filename)} lacks its end")
+
+    reader, members = _Reader(archive, name), []
+    with zipfile.ZipFile(reader.file()) as zipped:
+        reader.has_read_index = True
+        _check_paths(name, "zip", zipped.namelist())
+        for info in zipped.infolist():
+            if info.is_dir():
+                continue
+            _check_readable(name, info)
+            with zipped.open(info) as file:
+                head = file.read(HEAD_BYTES)
+            members.append(Member(_zip_path(info), info.file_size, head, partial(pieces, info)))
+        yield members
+
+
+def _zip_path(info: zipfile.ZipInfo) -> str:
+    """macOS writes UTF-8 without saying so."""
+    if not info.flag_bits & _ZIP_NAME_IS_UTF8:
+        with suppress(UnicodeError):
+            return info.filename.encode("cp437").decode()
+    return info.filename
 
 
 def _check_readable(name: str, member: zipfile.ZipInfo) -> None:
@@ -217,46 +233,41 @@ def _check_readable(name: str, member: zipfile.ZipInfo) -> None:
 def _check_paths(name: str, kind: str, paths: Sequence[str]) -> None:
     tops = {path.removeprefix("./").lstrip("/").partition("/")[0] for path in paths}
     if {"bin", "etc"} <= tops or {"usr", "etc"} <= tops:
-        raise InvalidError(f"{name} holds the files of a root file system, no disk.", _NAME_A_DISK)
+        raise _FileTreeError(
+            f"{name} holds the files of a root file system, no disk.", _NAME_A_DISK
+        )
     if "ova.xml" in tops:
         raise InvalidError(
             f"{name} is an XVA of XenServer, which stores its disks in pieces.",
             "Export the disk with `xe vdi-export uuid=UUID format=vhd filename=NEW`.",
         )
     if len(paths) > MEMBERS_MAX:
-        raise InvalidError(
+        raise _FileTreeError(
             f"The archive {name} has more than {MEMBERS_MAX} members, as a root file system has.",
             f"{_NAME_A_DISK} If this archive holds one, unpack it with `{UNPACK[kind]}`.",
         )
 
 
-class _File(NamedTuple):
-    path: str
-    size_bytes: int
-    head: bytes
-
-    def is_disk(self) -> bool:
-        head = self.head.ljust(HEAD_BYTES, b"\0")
-        has_signature = image_of(head) or has_table(head) or content_of(head)
-        return bool(has_signature or _DISK_NAME.search(self.path.lower()))
-
-    def may_be_disk(self) -> bool:
-        """Also if it has a format whose own refusal names the way to the disk."""
-        return self.size_bytes % 512 == 0 or is_other(self.head)
-
-
-def _choose(name: str, kind: str, members: list[_File]) -> int:
-    """Returns the index of the disk, or else of the one file that may hold it."""
-    files = [e for e in members if e.size_bytes and not _NO_DISK_NAME.search(e.path.lower())]
-    disks = (
-        [each for each in files if each.is_disk()]
-        or [each for each in files if wrapping_of(each.head)]
-        or [each for each in files if len(files) == 1 and each.may_be_disk()]
-    )
+def _choose(name: str, kind: str, all_files: list[File], described: list[File]) -> File:
+    """Returns the disk, or else the one file that may hold it."""
+    files = [each for each in all_files if not each.is_ignored()]
+    if described:
+        # The descriptor has not named the others, so their size alone does not make them disks.
+        others = [e for e in files if e not in described and (e.is_disk() or wrapping_of(e.head))]
+        disks = described + [each for each in others if _may_hold_disk(each, SEARCHED_LAYERS)]
+    elif len(files) == 1:
+        # The refusal of another format names the way to the disk.
+        disks = [e for e in files if e.may_be_disk() or e.size_bytes % 512 == 0 or is_other(e.head)]
+    else:
+        disks = [each for each in files if each.may_be_disk()]
+        if len(disks) > 1:
+            disks = [each for each in disks if _may_hold_disk(each, SEARCHED_LAYERS)]
+        if not any(each.is_disk() or wrapping_of(each.head) for each in disks):
+            disks = []
     if len(disks) == 1:
-        return members.index(disks[0])
-    if not any(each.is_disk() for each in disks):
-        only = f", only {_listed(members)}" if members else ""
+        return disks[0]
+    if not disks:
+        only = f", only {listed(all_files)}" if all_files else ""
         raise InvalidError(f"The archive {name} holds no disk image{only}.", _NAME_A_DISK)
     descriptors = [each for each in disks if re.match(VMDK_DESCRIPTOR, each.head)]
     if len(descriptors) == 1:
@@ -267,27 +278,70 @@ def _choose(name: str, kind: str, members: list[_File]) -> int:
                 f"Convert it with `{UNPACK[kind]} && qemu-img convert -O qcow2 "
                 f"{shell_word(descriptors[0].path)} NEW`.",
             )
+    holds = (
+        "holds" if all(each in described or each.is_disk() for each in disks) else "seems to hold"
+    )
     raise InvalidError(
-        f"The archive {name} holds {len(disks)} disks: {_listed(disks)}.",
+        f"The archive {name} {holds} {len(disks)} disks: {listed(disks)}.",
         f"Unpack it with `{UNPACK[kind]}`, and import each disk into a volume of its own.",
     )
 
 
-def _listed(files: list[_File]) -> str:
-    return ", ".join(_shown(each.path) for each in islice(files, 5)) + ", ..." * (len(files) > 5)
+def _may_hold_disk(file: File, layers: int) -> bool:
+    """Looks into a packed file. One that cannot be searched may hold a disk."""
+    if file.is_ignored() or not file.may_be_disk():
+        return False
+    wrapping = wrapping_of(file.head)
+    if file.is_disk() or not wrapping or not layers:
+        return True
+    try:
+        if wrapping in COMMANDS:
+            return _may_hold_disk(_decompressed(file, wrapping), layers - 1)
+        with _damage(file.path, wrapping), ExitStack() as stack:
+            copy = staging.temporary_copy(shown(file.path), file.pieces())
+            archive = stack.enter_context(closing(FileSource(copy, shown(file.path))))
+            if wrapping == "tar":
+                members = list(_tar_members(archive, file.path)[0])
+            else:
+                members = stack.enter_context(_zip_members(archive, file.path))
+            return any(_may_hold_disk(each, min(1, layers - 1)) for each in files_of(members))
+    except _FileTreeError:
+        return False
+    except (CorruptError, InvalidError):
+        return True
+
+
+def _decompressed(file: File, compression: str) -> File:
+    def pieces() -> Iterator[bytes]:
+        return decompressed(file.path, compression, file.pieces())
+
+    head, size_bytes = b"", 0
+    for piece in pieces():
+        head += piece[: HEAD_BYTES - len(head)]
+        size_bytes = min(size_bytes + len(piece), _MEASURED_BYTES_MAX)
+        if size_bytes == _MEASURED_BYTES_MAX:
+            break
+    path = unwrapped_name(file.path) or file.path
+    return File(path, [Member(path, size_bytes, head, pieces)])
 
 
 @contextmanager
-def _damage(name: str) -> Iterator[None]:
+def _damage(name: str, kind: str) -> Iterator[None]:
     try:
         yield
+    except ova.UncheckedError as error:
+        raise InvalidError(
+            f"The archive {name} cannot be checked, because {shown(str(error))}.",
+            f"Copy it again. If it is known to be whole, unpack it with `{UNPACK[kind]}`, and "
+            "import each disk into a volume of its own.",
+        ) from None
     except (
         *(tarfile.TarError, zipfile.BadZipFile, zlib.error, EOFError),
         *(ValueError, IndexError, NotImplementedError, RecursionError),  # from invalid fields
     ) as error:
         reason = str(error).replace("File is not a zip file", "its directory is missing")
         raise CorruptError(
-            f"The archive {name} is truncated or damaged: {_shown(reason) or 'it ends early'}.",
+            f"The archive {name} is truncated or damaged: {shown(reason) or 'it ends early'}.",
             "Copy it again, or join its parts if it is split.",
         ) from None
 

@@ -38,11 +38,12 @@ _WRAPPINGS = {
     "tar": rb".{257}ustar",
 }
 _WRAPPING_SUFFIX = re.compile(
-    r"(?i)(?<=.)\.(gz|xz|lzma|zstd?|bz2|zip|tar|ova|box|t(gz|xz|zst|bz2?))$"
+    r"(?i)(?<=.)\.(gz|xz|lzma|zstd?|bz2|zip|tar|[ox]va|box|t(gz|xz|zst|bz2?))$"
 )
 _NAME_IT = "Name the image itself"
 _RESTORE = "Restore it to a file with the program that wrote it"
-_OTHERS = (
+# These are a disk, or may hold one.
+_UNREADABLE = (
     (VMDK_DESCRIPTOR, "a VMDK image that needs other files", CONVERT),
     (
         rb"COWD|\xbe\xba\xfe\xca\x00{4}",
@@ -54,7 +55,6 @@ _OTHERS = (
     (rb"btrfs-stream\x00|\x00{8}\xac\xcb\xba\xf5\x02\x00{3}", "a Btrfs or ZFS stream", _RESTORE),
     (rb"partclone-image|\x00ntfsclone-image", "an image of partclone or ntfsclone", _RESTORE),
     (rb"xFSdump0|XFSM|FsA0", "a dump of xfsdump, xfs_metadump or FSArchiver", _RESTORE),
-    (rb"QEVM\x00{3}\x03|LibvirtQemud", "the saved memory of a virtual machine", "Name its disk"),
     (
         rb"EVF\t\r\n\xff\x00|EVF2\r\n\x81",
         "a segment of an EWF image",
@@ -81,12 +81,6 @@ _OTHERS = (
         "the first part of a split ZIP archive",
         "Join the parts with `zip -s 0 LAST.zip --out NEW.zip`",
     ),
-    (
-        rb"MSWIM\x00|!<arch>\n|MSCF\x00{4}|xar!\x00|\xed\xab\xee\xdb[\x03\x04]|07070[12][0-9A-Fa-f]{104}",
-        "a package or an archive of files, such as a WIM or an initramfs",
-        "Name a disk image",
-    ),
-    (rb"\x7fELF[\x01\x02]{2}\x01", "a program", "Name a disk image"),
     (rb"age-encryption\.org/", "an encrypted file", "Decrypt it with `age -d -i KEY -o NEW IMAGE`"),
     (
         rb"-----BEGIN PGP MESSAGE|[\x8c\xc3].[\x04-\x06][\x02-\x0d][\x00\x01\x03][\x02\x08-\x0b]"
@@ -100,21 +94,31 @@ _OTHERS = (
         "a pointer of Git LFS",
         "Fetch the image with `git lfs pull` in its repository",
     ),
+)
+_NO_DISKS = (
+    (rb"QEVM\x00{3}\x03|LibvirtQemud", "the saved memory of a virtual machine", "Name its disk"),
+    (
+        rb"MSWIM\x00|!<arch>\n|MSCF\x00{4}|xar!\x00|\xed\xab\xee\xdb[\x03\x04]|07070[12][0-9A-Fa-f]{104}",
+        "a package or an archive of files, such as a WIM or an initramfs",
+        "Name a disk image",
+    ),
+    (rb"\x7fELF[\x01\x02]{2}\x01", "a program", "Name a disk image"),
     (rb"d(8:announce|13:announce-list)", "a torrent", "Download the image that it describes"),
     (rb"(?i)(\xef\xbb\xbf)?\s*(<!--.*?-->\s*)?<(!doctype html|html)", "an HTML page", _NAME_IT),
     (rb"<\?xml ", "an XML document", _NAME_IT),
     (rb"\xff\xfe[<{]\x00|\xfe\xff\x00[<{]", "a text", _NAME_IT),
 )
+_OTHERS = (*_UNREADABLE, *_NO_DISKS)
 _TEXT = rb"[^\x00-\x08\x0e-\x1f\x7f]*"
 _NO_RAW_SUFFIX = re.compile(
-    r"\.(qcow2?|a?vhdx?|vdi|qed|hds|dmg|ova|vma|box|tar|t[gx]z|zip|7z|rar|gz|xz|zstd?|bz2"
+    r"\.(qcow2?|a?vhdx?|vdi|qed|hds|dmg|[ox]va|vma|box|tar|t[gx]z|zip|7z|rar|gz|xz|zstd?|bz2"
     r"|lz(ma|4|o)?|gpg|age)$"
 )
 # These formats are not public, or have no signature.
 _FOREIGN_SUFFIX = re.compile(r"\.(vbk|vib|vrb|tibx?|gho|mrimgx?|ffu|exe|br|enc)$")
 # Only the first file of a split image has a signature or a partition table.
 _NUMBERED_SUFFIX = re.compile(
-    r"\.(vmdk|qcow2?|vhdx?|vdi|ova|tar|zip|7z|gz|xz|zst|bz2)[._-](part[._-]?)?([0-9]{2,9}|a[a-z])$"
+    r"\.(vmdk|qcow2?|vhdx?|vdi|[ox]va|tar|zip|7z|gz|xz|zst|bz2)[._-](part[._-]?)?([0-9]{2,9}|a[a-z])$"
     r"|\.z[0-9]{2}$"
 )
 _VMDK_PART = re.compile(r"-(f(?!001)[0-9]{3}|delta|sesparse|ctk)\.vmdk$")
@@ -131,7 +135,15 @@ def parse_format(text: str) -> str:
 
 def wrapping_of(head: bytes) -> str:
     """The compression or the kind of archive; empty if the file has none that Curve removes."""
-    return _first_match(_WRAPPINGS, head)
+    return "tar" if _has_tar_checksum(head) else _first_match(_WRAPPINGS, head)
+
+
+def _has_tar_checksum(head: bytes) -> bool:
+    """The headers of V7, which XenServer writes, have no signature."""
+    stated = re.fullmatch(rb" *([0-7]+)[ \0]*", head[148:156])
+    if not stated or len(head) < HEAD_BYTES:
+        return False
+    return int(stated[1], 8) == sum(head[:148] + b" " * 8 + head[156:HEAD_BYTES])
 
 
 def unwrapped_name(path: str) -> str:
@@ -143,6 +155,15 @@ def unwrapped_name(path: str) -> str:
 def is_other(head: bytes) -> bool:
     """Whether `refuse_other` refuses every unpacked file that has these first HEAD_BYTES."""
     return not wrapping_of(head) and any(re.match(each[0], head, re.DOTALL) for each in _OTHERS)
+
+
+def is_no_disk(head: bytes) -> bool:
+    """Whether the file has a format that cannot hold a disk, such as that of a program."""
+    return any(re.match(each[0], head, re.DOTALL) for each in _NO_DISKS)
+
+
+def is_text(head: bytes) -> bool:
+    return bool(re.fullmatch(_TEXT, head))
 
 
 def image_of(head: bytes) -> str:
@@ -188,7 +209,7 @@ def refuse_other(name: str, head: bytes, size_bytes: int) -> None:
             raise refusal(name, what, remedy)
     # A disk that is filled with one letter still consists of whole sectors.
     is_markup = head.removeprefix(b"\xef\xbb\xbf").lstrip().startswith((b"<", b"{", b"["))
-    if re.fullmatch(_TEXT, head) and (is_markup or size_bytes % 512):
+    if is_text(head) and (is_markup or size_bytes % 512):
         raise refusal(name, "a text, such as a server's error message", _NAME_IT)
 
 
