@@ -8,6 +8,7 @@ it. A list (NAME.list) names suites and scenarios. They are installed with the p
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
@@ -17,9 +18,11 @@ from importlib import resources
 from pathlib import Path
 
 from curve_py.errors import InvalidError, NotFoundError
-from curve_py.sizes import parse_size
+from curve_py.sizes import format_size, parse_size
 from curve_py.user_files import decode_text
 
+FILE_BYTES_MAX = 1 << 20  # of a suite or list
+LINES_MAX = 5000  # each job has a copy of the options before it
 SCENARIO = "scenario:"
 FLOOR, ENGINE, LOCAL, USED, RELEASE = "floor", "engine", "local", "used", "release"
 SIDES = (FLOOR, ENGINE, LOCAL, USED, RELEASE)  # the baselines whose runs alternate with Curve's
@@ -182,7 +185,7 @@ def parse_suite(name: str, text: str) -> Suite:
         line = line.strip()
         try:
             if line.startswith("#:"):
-                word, _, value = line[2:].expandtabs(1).strip().partition(" ")
+                word, _, value = re.sub(r"\s", " ", line[2:]).strip().partition(" ")
                 _direct(suite, job, word, value.strip())
             elif line.startswith("[") and line.endswith("]"):
                 if line == "[global]":  # for the jobs that follow
@@ -287,24 +290,49 @@ def suite_names(directory: Path) -> list[str]:
 def members(directory: Path, names: list[str]) -> list[str]:
     """Suite and scenario names, with lists replaced by what they name, and none twice."""
     found: list[str] = []
-    for name in names:
+    seen: set[str] = set()
+    waiting = names[::-1]
+    while waiting:
+        if (name := waiting.pop()) in seen:
+            continue
+        seen.add(name)
         listed = directory / f"{name}.list"
-        if listed.exists():
-            lines = [line.partition("#")[0].strip() for line in listed.read_text().splitlines()]
-            found += members(directory, [line for line in lines if line])
+        if os.path.exists(listed):
+            lines = [line.partition("#")[0].strip() for line in _read(listed, "list").splitlines()]
+            waiting += filter(None, reversed(lines))
         else:
             found.append(name)
-    return list(dict.fromkeys(found))
+    return found
 
 
 def load_suite(directory: Path, name: str) -> Suite:
     """One of the package, or a file by its path. Raises NotFoundError, InvalidError."""
-    path = Path(name) if name.endswith(".fio") else directory / f"{name}.fio"
-    try:
-        return parse_suite(path.stem, decode_text(path.read_bytes()))
-    except UnicodeDecodeError:
-        raise InvalidError(f"{path} is not a job file: it is not UTF-8.") from None
-    except OSError:
+    path = Path(name) if name.lower().endswith(".fio") else directory / f"{name}.fio"
+    if not os.path.exists(path):
         raise NotFoundError(
-            f"There is no suite {name}.", f"There are: {', '.join(suite_names(directory))}."
+            f"There is no suite {name}.",
+            f"There are: {', '.join(suite_names(directory))}. Or name a file that ends in .fio.",
+        )
+    return parse_suite(path.stem, _read(path, "job file"))
+
+
+def _read(path: Path, what: str) -> str:
+    try:
+        with path.open("rb") as file:
+            content = file.read(FILE_BYTES_MAX + 1)
+        if len(content) <= FILE_BYTES_MAX:
+            text = decode_text(content)
+            if len(text.splitlines()) <= LINES_MAX:
+                return text
+    except UnicodeDecodeError:
+        raise InvalidError(
+            f"{path} is not a {what}: it is not UTF-8.", "Save the file as UTF-8."
         ) from None
+    except OSError as error:
+        raise InvalidError(
+            f"{path} cannot be read: {error.strerror}.", f"Name a readable {what}."
+        ) from None
+    raise InvalidError(
+        f"{path} has more than {format_size(FILE_BYTES_MAX)} or {LINES_MAX:,} lines.",
+        f"Split it, or name another {what}.",
+    )

@@ -19,6 +19,7 @@ from curve_py.access import certificates
 from curve_py.backup.documents import DOCUMENT_BYTES_MAX, SEGMENTS_MAX
 from curve_py.backup.patience import PATIENCE_SECONDS
 from curve_py.backup.unreadable import LOAD_SUSPECT_SECONDS, SUSPECT_SECONDS
+from curve_py.bench import suites
 from curve_py.cli.cluster.dashboard import _VALID_SECONDS_MAX as TOKEN_SECONDS_MAX
 from curve_py.cli.completion import WAIT_SECONDS as COMPLETION_SECONDS
 from curve_py.cli.metadata.restore import _BACKUP_BYTES_MAX as COMPRESSED_BYTES_MAX
@@ -32,7 +33,7 @@ from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
 from curve_py.rules.selection import CONDITIONS_MAX
 from curve_py.service.auth import WINDOW_MS
 from curve_py.sizes import format_size
-from curve_py.sources.archives import MEMBERS_MAX as ARCHIVE_MEMBERS_MAX
+from curve_py.sources import archives, members, ova
 from curve_py.sources.unpacking import LAYERS_MAX
 from curve_py.types import CLONES_END_AT
 from metaserver.api.rest.shapes import PAGE_DEFAULT, PAGE_MAX
@@ -167,7 +168,13 @@ def _backups() -> dict[str, str]:
         "load_suspect": duration(LOAD_SUSPECT_SECONDS),
         "download_patience": duration(PATIENCE_SECONDS),
         "image_layers": count(LAYERS_MAX),
-        "archive_members": count(ARCHIVE_MEMBERS_MAX),
+        "archive_members": count(archives.MEMBERS_MAX),
+        "searched_layers": count(archives.SEARCHED_LAYERS),
+        "ova_texts": format_size(ova.TEXT_BYTES_MAX),
+        "ova_markup": count(ova.MARKUP_MAX),
+        "unmarked_disk": format_size(members.UNMARKED_DISK_BYTES_MIN),
+        "suite_file": format_size(suites.FILE_BYTES_MAX),
+        "suite_lines": count(suites.LINES_MAX),
         "load_fill_percent": count(LOAD_FILL_PERCENT_MAX),
         "rest_backup_objects": count(_LISTED_OBJECTS_MAX),
         "ended_tasks": count(ENDED_MAX),

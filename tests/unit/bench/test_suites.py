@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 
 from curve_py.bench.suites import (
+    FILE_BYTES_MAX,
+    LINES_MAX,
     SCENARIO,
     Limit,
     add_limit,
@@ -146,6 +148,20 @@ def test_lists_are_replaced_by_what_they_name(tmp_path: Path) -> None:
     assert "There are: all, more." in str(caught.value)
 
 
+def test_a_list_that_names_itself_ends(tmp_path: Path) -> None:
+    (tmp_path / "all.list").write_text("a\nall\nb\n")
+    assert members(tmp_path, ["all"]) == ["a", "b"]
+
+
+@pytest.mark.parametrize("padding", [" " * (FILE_BYTES_MAX - 12), "\n" * (LINES_MAX - 2)], ids=len)
+def test_a_job_file_has_limits_and_an_ending_in_any_case(tmp_path: Path, padding: str) -> None:
+    (path := tmp_path / "X.FIO").write_text(f"[a]\nrw=read\n{padding}")
+    assert load_suite(tmp_path, str(path)).name == "X"
+    path.write_text(f"[a]\nrw=read\n{padding};")
+    with pytest.raises(InvalidError, match="more than 1 MiB or 5,000 lines"):
+        load_suite(tmp_path, str(path))
+
+
 def test_a_job_file_is_text(tmp_path: Path) -> None:
     (tmp_path / "a.fio").write_bytes(b"[a]\nrw=read\n#: title \xff\n")
     with pytest.raises(InvalidError, match=r"a\.fio is not a job file"):
@@ -153,7 +169,9 @@ def test_a_job_file_is_text(tmp_path: Path) -> None:
 
 
 def test_a_byte_order_mark_and_tabs_hide_no_directive(tmp_path: Path) -> None:
-    (tmp_path / "a.fio").write_text("#: medium\tmemory\n[a]\nrw=read\n", encoding="utf-8-sig")
+    (tmp_path / "a.fio").write_text(
+        "#: medium\tmemory\n#: runs\xa02\n[a]\nrw=read\n", encoding="utf-8-sig"
+    )
     assert load_suite(tmp_path, str(tmp_path / "a.fio")).in_memory
 
 
