@@ -103,6 +103,7 @@ if TYPE_CHECKING:
     from curve_py.records.transfers import TransferInfo as TransferInfo
     from curve_py.records.volumes import AttachmentInfo as AttachmentInfo
     from curve_py.records.volumes import AttachMode as AttachMode
+    from curve_py.records.volumes import OriginInfo as OriginInfo
     from curve_py.records.volumes import VolumeInfo as VolumeInfo
     from curve_py.records.volumes import VolumeUsage as VolumeUsage
     from curve_py.rules.health.features import AwaitedServer as AwaitedServer

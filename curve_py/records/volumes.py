@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -74,6 +75,19 @@ class PublicationInfo:
 
 
 @dataclass(frozen=True, slots=True)
+class OriginInfo:
+    """What a volume was created from. A key that may not learn the source gets only `kind`."""
+
+    kind: str  # clone, restore or import
+    source: str = ""  # a snapshot or a volume, or the URL of a repository or an image
+    source_id: int = 0  # of a clone's source
+    repository: str = ""  # its name at the restore
+    version: str = ""  # a backup's VOLUME@ID, or what identifies an image's content
+    format: str = ""  # of an image
+    sha256: str = ""  # if the import has checked it
+
+
+@dataclass(frozen=True, slots=True)
 class VolumeInfo:
     volume_id: int
     name: str
@@ -102,6 +116,7 @@ class VolumeInfo:
     is_standby: bool = False  # only that mirror may use it
     move_id: int = 0  # not 0: this task moves it to the pool `moving_to`
     moving_to: str = ""
+    origin: OriginInfo | None = None  # None: created empty, or before the upgrade to 0.7.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +134,13 @@ class VolumeUsage:
 
 def qos_limits(message: qos_pb2.QosLimits) -> QosLimits:
     return QosLimits(**{limit.name: value for limit, value in message.ListFields()})
+
+
+def origin_info(message: pb.VolumeOrigin) -> OriginInfo:
+    """An image's version is the text of a Pin (curve_py/sources/pin.py)."""
+    pinned = dict(re.findall('"(format|sha256)":"([0-9a-z]+)"', message.version))
+    image_format, sha256 = pinned.get("format", message.format), pinned.get("sha256", "")
+    return record_from(OriginInfo, message, format=image_format, sha256=sha256)
 
 
 def volume_info(message: pb.Volume) -> VolumeInfo:
@@ -143,6 +165,7 @@ def volume_info(message: pb.Volume) -> VolumeInfo:
             for publication in message.publications
         ),
         source=message.source_name,
+        origin=origin_info(message.origin) if message.HasField("origin") else None,
         schedules=tuple(map(schedule_info, [*message.schedules, *message.policy_schedules])),
         qos=qos_limits(message.qos),
         sector_bytes=message.sector_bytes or SECTOR_BYTES,

@@ -14,10 +14,11 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
+from pathlib import Path
 from urllib.parse import unquote
 
 from curve_py.backup.patience import Patience
-from curve_py.errors import InvalidError
+from curve_py.errors import CorruptError, InvalidError
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.sources import http, sector_size, staging
 from curve_py.sources.compression import COMMANDS
@@ -108,6 +109,37 @@ def prepare_image(
             checked = replace(found, pin=replace(found.pin, sha256=sha256))
             image = _describe(checked, file, image_format)
         yield image
+
+
+def image_place(text: str) -> str:
+    """The path or the URL as an import records it. It asks no server. Raises InvalidError."""
+    match _scheme(_check_characters(text)):
+        case "http" | "https":
+            return HttpClient(text).name
+        case "file" | "":
+            return _path(text)
+    return text
+
+
+def is_unchanged(text: str, version: str, following: Following | None = None) -> bool:
+    """Whether the image can be shown to have the content of an earlier `LoadSource.version`.
+
+    If the validators do not show it but that version has a digest, the image is read whole. Raises
+    CurveError.
+    """
+    pin = Pin.parse(version)
+    with ExitStack() as stack:
+        found = _find(stack, text, None)
+        is_device = found.source.local and Path(found.source.url).is_block_device()
+        if pin.is_same_version(found.pin) and not is_device:  # a device has no validator
+            return True
+        if not pin.sha256:
+            return False
+        try:
+            _read_whole(found, pin.sha256, following or Following(), partial(deque, maxlen=0))
+        except CorruptError:
+            return False
+    return True
 
 
 def open_image(source: pb.LoadSource) -> Source:

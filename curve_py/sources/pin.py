@@ -22,6 +22,16 @@ class Pin:
     format: str = ""  # of an image that QEMU decodes, unless it is qcow2
     sha256: str = ""  # if the import has checked it
 
+    def is_same_version(self, present: Pin) -> bool:
+        """Whether the validators show that the file is unchanged. Mirrors of an HTTP server compute
+        ETags in their own ways, but they keep a file's date.
+        """
+        if self.size_bytes != present.size_bytes:
+            return False
+        if self.tag and (self.host == present.host or self.tag == present.tag):
+            return self.tag == present.tag
+        return bool(self.modified) and self.modified == present.modified
+
     def text(self) -> str:
         known = {name: value for name, value in asdict(self).items() if value != ""}
         return json.dumps(known, separators=(",", ":"))

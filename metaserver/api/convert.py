@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import asdict
 from typing import Any
 
+from curve_py.access.key import Role
 from curve_py.errors import InvalidError, UnsupportedError
 from curve_py.proto import common_pb2, meta_pb2
 from curve_py.proto.snapshot_pb2 import SnapshotSchedule
@@ -21,7 +22,8 @@ from metaserver.domain.transfers import is_paused
 from metaserver.features.attachments.records import Attachment, AttachMode
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.transfers.records import Remote
-from metaserver.features.volumes.records import Volume, VolumeContent
+from metaserver.features.volumes.records import Origin, Volume, VolumeContent
+from metaserver.service.acting_key import acting_key, is_visible
 from metaserver.service.metaserver import ATTACH_SECONDS
 
 _MODES = {
@@ -115,7 +117,27 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
         copyset_count=copyset_count(state.pools[volume.pool_id], volume),
         mirror=volume.mirror.name if volume.mirror else "",
         was_loaded=volume.branch is not None and volume.branch.loads,
+        origin=_origin_message(state, volume.origin) if volume.origin else None,
     )
+
+
+def _origin_message(state: MetaState, origin: Origin) -> meta_pb2.VolumeOrigin:
+    if not _may_learn(state, origin):
+        return meta_pb2.VolumeOrigin(kind=origin.kind)
+    source = state.volumes.get(origin.source_id)
+    is_named = source is not None and is_visible(state, origin.source_id)
+    name = source.name if source and is_named else origin.source  # it may have been renamed
+    return message_from(meta_pb2.VolumeOrigin, origin, source=name)
+
+
+def _may_learn(state: MetaState, origin: Origin) -> bool:
+    """A volume's source may belong to another team, and the services have no use for it."""
+    key, pool = acting_key.get(), state.pools.get(origin.pool_id)
+    if key is None:
+        return True
+    if key.role not in (Role.ADMIN, Role.PROVISIONER, Role.VIEWER):
+        return False
+    return is_visible(state, origin.source_id) or (pool is not None and pool.name == key.pool)
 
 
 def check_reference(name: str, volume_id: int) -> None:

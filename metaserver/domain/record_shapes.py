@@ -25,7 +25,7 @@ TAG = "is"
 # Many snapshots have equal values in these fields, so records that are read share one object.
 _SHARED = {
     "Volume": "size_bytes stripe_unit_bytes placement_id region_chunks sector_bytes copyset_count "
-    "next_epoch fence qos",
+    "next_epoch fence qos origin",
     "Snapshot": "volume_id schedule",
     "Layer": "volume_id",
     "Attachment": "holder node_id key host zone",

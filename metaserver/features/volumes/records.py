@@ -7,6 +7,7 @@ from enum import StrEnum
 
 from curve_py.qos import NO_LIMITS, QosLimits
 from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER, SECTOR_BYTES, VHOST_USER_EXPORT_HOLDER
+from metaserver.domain.log_version import LOG_0_7, since
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.features.attachments.records import Attachment, AttachMode, Fence, Publication
 from metaserver.features.mirrors.records import FormerPlace, MirrorPlace
@@ -71,6 +72,30 @@ class LastBackup:
     backup: str = ""  # VOLUME@ID; a worker before version 0.4.0 reports none
 
 
+class OriginKind(StrEnum):
+    CLONE = "clone"
+    RESTORE = "restore"
+    IMPORT = "import"
+
+
+@since(LOG_0_7)
+@dataclass(frozen=True, slots=True)
+class Origin:
+    """What a volume was created from. It never changes, and no snapshot or clone inherits it.
+
+    Each text has at most URL_CHARACTERS_MAX characters, and none has a credential.
+    """
+
+    kind: OriginKind
+    source: str  # the name that a clone's source had, or the URL of a repository or an image
+    pool_id: int  # the keys of other pools learn only `kind`; 0: so do the keys of every pool
+    source_id: int = 0  # of a clone
+    version: str = ""  # as in Content
+    format: str = ""  # of an image, as in Content
+    repository: str = ""  # the name by which a restore has called it
+
+
+@since(LOG_0_7, "origin", "trash_name")
 @dataclass(frozen=True, slots=True)
 class Volume:
     volume_id: int  # never used twice
@@ -109,6 +134,8 @@ class Volume:
     last_backup: LastBackup | None = None  # since version 11 of the log
     moves: int = 0  # the number in its data id; records that share layers have the same
     moves_tried: int = 0  # the number of its own last move, which may have been cancelled
+    origin: Origin | None = None
+    trash_name: str = ""  # that it had when it last came out of the trash
 
     @property
     def data_id(self) -> int:

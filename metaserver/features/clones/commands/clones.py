@@ -18,7 +18,7 @@ from metaserver.domain.fencing import without_attachments
 from metaserver.domain.labels import labels_of_copy
 from metaserver.domain.layer_ports import LayerItem
 from metaserver.domain.limits import check_labels, check_name
-from metaserver.domain.log_version import LOG_0_2, LOG_0_6, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_6, LOG_0_7, since
 from metaserver.domain.reach import reached_copysets, remove_volume
 from metaserver.domain.results import Done, PostponedError, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
@@ -38,6 +38,8 @@ from metaserver.features.transfers.records import Content, Remote
 from metaserver.features.volumes.commands.lifecycle import CreateVolume, new_relative
 from metaserver.features.volumes.records import (
     Branch,
+    Origin,
+    OriginKind,
     Volume,
     check_intact,
     check_not_standby,
@@ -78,6 +80,9 @@ def clone_volume(state: MetaState, command: CloneVolume) -> Volume:
     refuse_invalid(check_labels(command.labels))
     own_schedules = schedules.merged((), command.schedules, command.at_ms)
     source = state.need_visible_volume(command.source_name, command.source_id)
+    origin = None
+    if state.log_version >= LOG_0_7:
+        origin = Origin(OriginKind.CLONE, source.name, source.pool_id, source.volume_id)
     source = mirrors.shown_instead(state, source)
     check_intact(source)
     command = replace(command, labels=labels_of_copy(state, source, command.labels))
@@ -101,7 +106,7 @@ def clone_volume(state: MetaState, command: CloneVolume) -> Volume:
     snapshot = source if source.snapshot else _base_of(state, source, command.base_id)
     if command.pool_name or snapshot.pool_id != pool.pool_id:  # its volume may have moved since
         command = replace(command, pool_name=command.pool_name or pool.name)
-        return _copy_to_pool(state, command, source, snapshot)
+        return _copy_to_pool(state, command, source, snapshot, origin)
     share = facts_of(snapshot).share
     port = free_port(state) if share else 0  # the last step that can refuse
     parent = image_copies.least_used(state, snapshot)
@@ -117,6 +122,7 @@ def clone_volume(state: MetaState, command: CloneVolume) -> Volume:
         source_id=source.volume_id,
         source_name=source.name,
         schedules=own_schedules,
+        origin=origin,
     )
     state.put_volume(clone)
     state.lineage.branch(clone.volume_id, parent.volume_id)
@@ -126,7 +132,7 @@ def clone_volume(state: MetaState, command: CloneVolume) -> Volume:
 
 
 def _copy_to_pool(
-    state: MetaState, command: CloneVolume, source: Volume, snapshot: Volume
+    state: MetaState, command: CloneVolume, source: Volume, snapshot: Volume, origin: Origin | None
 ) -> Volume:
     """Layers cannot span pools, so this clone is loaded from its snapshot."""
     wanted = CreateVolume(
@@ -145,7 +151,8 @@ def _copy_to_pool(
     )
     content = Content("snapshot", str(snapshot.volume_id), snapshot.size_bytes)
     share = facts_of(snapshot).share
-    return loads.begin_load(state, wanted, Remote(source.name), content, share, snapshot.volume_id)
+    remote = Remote(source.name)
+    return loads.begin_load(state, wanted, remote, content, share, origin, snapshot.volume_id)
 
 
 def _base_of(state: MetaState, volume: Volume, base_id: int) -> Volume:

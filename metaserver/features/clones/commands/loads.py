@@ -6,6 +6,7 @@ worker writes.
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, replace
 
 from curve_py.types import CHUNK_BYTES
@@ -13,7 +14,7 @@ from metaserver.domain import fates, transfers
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import joined
 from metaserver.domain.limits import check_remote
-from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_7, since
 from metaserver.domain.results import Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NEW_VOLUME_INSIDE
@@ -27,7 +28,7 @@ from metaserver.features.volumes.commands.lifecycle import (
     new_relative,
     size_and_pool,
 )
-from metaserver.features.volumes.records import Branch, Volume
+from metaserver.features.volumes.records import Branch, Origin, OriginKind, Volume
 
 LOADS_MAX = 256  # at once; each has threads and connections in a worker
 _FORMATS = ("raw", "qcow2", "backup")
@@ -61,8 +62,40 @@ def load_volume(state: MetaState, command: LoadVolume) -> Volume:
         if is_same and (load.is_local or not load.is_active):
             transfers.restart(state, replace(load, remote=command.remote))
             return volume
+        if is_same and (renewed := _renewed(state, volume, load.remote, command)):
+            transfers.restart(state, replace(load, remote=renewed))
+            return volume
     share = Share(0, port=0) if command.share else None
-    return begin_load(state, command.volume, command.remote, command.content, share)
+    origin = _origin(state, command)
+    return begin_load(state, command.volume, command.remote, command.content, share, origin)
+
+
+def _renewed(state: MetaState, volume: Volume, known: Remote, command: LoadVolume) -> Remote | None:
+    """The new credentials or rate that a repeated command has for a load that still runs."""
+    wanted = command.volume
+    if state.log_version < LOG_0_7 or wanted.pool_name != state.pools[volume.pool_id].name:
+        return None
+    if wanted.size_bytes not in (0, volume.size_bytes):
+        return None
+    rate = command.remote.bytes_per_second or known.bytes_per_second
+    remote = replace(command.remote, bytes_per_second=rate)
+    return None if remote == known else remote
+
+
+def _origin(state: MetaState, command: LoadVolume) -> Origin | None:
+    if state.log_version < LOG_0_7:
+        return None
+    url, content = command.remote.url, command.content
+    pool = state.pool_of_name(command.volume.pool_name)
+    if named := state.repositories.get(command.remote.repository):
+        url, pool = named.url, state.pool_of_name(named.pool)
+    if re.match("(?i)https?://", url):  # the library has removed these parts, unlike other callers
+        url = re.sub("(?<=://)[^/]*@", "", url.partition("?")[0], count=1)
+    pool_id = pool.pool_id if pool else 0
+    if content.format == "backup":
+        name = command.remote.repository
+        return Origin(OriginKind.RESTORE, url, pool_id, version=content.version, repository=name)
+    return Origin(OriginKind.IMPORT, url, pool_id, version=content.version, format=content.format)
 
 
 def begin_load(
@@ -71,6 +104,7 @@ def begin_load(
     remote: Remote,
     content: Content,
     share: Share | None,
+    origin: Origin | None,
     snapshot_id: int = 0,
 ) -> Volume:
     size_bytes = fitting_size(state, content.size_bytes, wanted.sector_bytes)
@@ -93,7 +127,7 @@ def begin_load(
     size_bytes += -size_bytes % (volume.stripe_count * CHUNK_BYTES)
     state.put_volume(replace(base, name=f".load-{base_id}", size_bytes=size_bytes, hidden=True))
     branch = Branch(state.next_version(), base_id, size_bytes, size_bytes, loads=True)
-    volume = replace(volume, branch=branch)
+    volume = replace(volume, branch=branch, origin=origin)
     state.put_volume(volume)
     state.lineage.cut(volume.volume_id, base_id)
     if share:
