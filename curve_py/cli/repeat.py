@@ -1,19 +1,23 @@
 """The option --if-needed, with which a verb that creates or deletes can be run twice.
 
 verb.py gives the option to VERBS, and each of them prints `changed` in its JSON. Invariants: only
-the answer "not found" about the thing itself counts as gone; a create never alters what it meets;
-an option that was left out demands nothing.
+the answer "not found" about the thing itself counts as gone, and only for a well-formed name; a
+create succeeds only if it can show that the thing is the same, and alters nothing but its
+credentials; an option that was left out demands nothing. tests/unit/cli/test_repeat.py lists what
+becomes of each option.
 """
 
 from __future__ import annotations
 
 import contextlib
+import re
 from collections.abc import Callable, Iterator, Mapping, Set
 from contextvars import ContextVar
 from typing import Any, TypeVar
 
 from curve_py.cli.output import Output
-from curve_py.errors import ExistsError, NotFoundError
+from curve_py.errors import ExistsError, InvalidError, NotFoundError
+from curve_py.lists import split_list
 
 VERBS = frozenset(
     f"{noun} {verb}"
@@ -37,6 +41,32 @@ VERBS = frozenset(
     for verb in verbs
 )
 
+_NAME = "[A-Za-z0-9][A-Za-z0-9._-]{0,127}"
+_SNAPSHOT = f"{_NAME}@{_NAME}"
+_EITHER = f"{_NAME}(@{_NAME})?"
+_NODE = r"[^\s,;]+"
+# Of the verbs that delete: by parameter, the form of a name that can exist.
+NAMES = {
+    "backup delete": {"names": _SNAPSHOT},
+    "gateway remove": {"names": _NAME},
+    "gateway unexport": {"volume": _EITHER},
+    "key revoke": {"names": "[A-Za-z0-9][A-Za-z0-9._:@/%+-]{0,319}"},  # a join token has "+"
+    "mirror disable": {"names": _NAME, "volumes": _NAME},
+    "policy delete": {"names": _NAME},
+    "pool delete": {"names": _NAME},
+    "repository delete": {"names": _NAME},
+    "share delete": {"names": _NAME},
+    "share unpublish": {"name": _NAME, "node": _NODE},
+    "snapshot delete": {"names": _SNAPSHOT},
+    "snapshot unschedule": {"volume": _NAME, "names": f"(policy:)?{_NAME}"},
+    "trash purge": {"names": _NAME, "pool": _NAME},
+    "volume delete": {"names": _EITHER},
+    "volume detach": {"name": _EITHER},
+    "volume unexport": {"name": _EITHER},
+    "volume unpublish": {"name": _EITHER, "node": _NODE},
+}
+_SPLITTING = {("snapshot delete", "names"), ("snapshot unschedule", "names")}
+
 # By the name of a trait: what it is, and what the command asks for. None asks for nothing.
 Traits = Mapping[str, tuple[object, object]]
 
@@ -53,6 +83,25 @@ def command_line(given: Set[str]) -> Iterator[None]:
         yield
     finally:
         _GIVEN.reset(token)
+
+
+def check_names(verb: str, given_values: Mapping[str, Any]) -> None:
+    """Nothing has a name like "a,b", but that does not show that a and b are gone.
+
+    Raises InvalidError.
+    """
+    for parameter, form in NAMES.get(verb, {}).items():
+        value = given_values.get(parameter, ())
+        names = [value] if isinstance(value, str) else value
+        if (verb, parameter) in _SPLITTING:
+            names = split_list(names) or names
+        for name in names:
+            if not re.fullmatch(form, name):
+                example = " A snapshot or a backup is VOLUME@NAME." if form == _SNAPSHOT else ""
+                raise InvalidError(
+                    f"{name!r:.140} is not a valid name, so nothing shows that it is gone.",
+                    f"Correct it, and give each name as an argument of its own.{example}",
+                )
 
 
 def if_needed() -> bool:
@@ -83,25 +132,33 @@ def create(
     """Returns the thing, and whether this command has made it. Raises CurveError.
 
     It looks first, because a second `make` may be costly, or fail for another reason than the
-    name. `make` also gets the chance to resume what is unfinished.
+    name. If the thing is the same but unfinished, `make` gets the chance to resume it.
     """
     if not if_needed():
         return make(), True
     found = look_up(find)
-    if found is None or is_unfinished(found):
+    if found is None:
         try:
             return make(), True
         except ExistsError:  # another script may have been faster
             if (found := look_up(find)) is None:
                 raise
+    check_same(called, traits(found), remedy)
+    if is_unfinished(found):
+        with contextlib.suppress(ExistsError):  # it goes on by itself
+            return make(), True
+    return found, False
+
+
+def check_same(called: str, traits: Traits, remedy: str) -> None:
+    """Raises ExistsError, which names each difference."""
     differences = [
         f"{trait}: {_text(present)}, not {_text(wanted)}"
-        for trait, (present, wanted) in traits(found).items()
+        for trait, (present, wanted) in traits.items()
         if wanted is not None and present != wanted
     ]
     if differences:
         raise ExistsError(f"{called} exists, but differs in {'; '.join(differences)}.", remedy)
-    return found, False
 
 
 def _text(value: object) -> str:

@@ -2,12 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
-from curve_py.cli.output import Output
 from curve_py.cli.repeat import Traits, given
 from curve_py.client import Cluster, VolumeInfo
-from curve_py.proto import meta_pb2, transfer_pb2
 from curve_py.sizes import (
     format_size,
     parse_device_sector,
@@ -30,17 +26,25 @@ def sizes(present_bytes: int, wanted_bytes: int | None) -> Pair:
 
 
 def places(cluster: Cluster, present: str, wanted: str | None) -> Pair:
-    """Of two repositories, each of which is a name, a URL or a path."""
+    """Of two repositories or objects, each of which is a name, a URL or a path.
+
+    The cluster has stored `present` with its endpoint. That of `wanted` may be in the AWS settings.
+    """
     from curve_py.backup.location import is_name, parse_location
 
-    if not (present and wanted) or present == wanted:
+    if not (present and wanted) or (present == wanted and is_name(present)):
         return present, wanted
     one, other = (
         parse_location(cluster.repositories().get(text).url if is_name(text) else text)
         for text in (present, wanted.strip())
     )
-    is_same = (one.bucket, one.path) == (other.bucket, other.path)
-    return present, present if is_same and other.endpoint in ("", one.endpoint) else wanted
+    if other.bucket and not other.endpoint and not is_name(wanted.strip()):
+        from curve_py.backup.s3 import Bucket  # boto3 takes long to import
+
+        other = Bucket(other).location
+        wanted = str(other)
+    is_same = (one.bucket, one.path, one.endpoint) == (other.bucket, other.path, other.endpoint)
+    return present, present if is_same else wanted
 
 
 def volume_traits(
@@ -67,22 +71,3 @@ def stripe_traits(volume: VolumeInfo, unit: str, count: int) -> Traits:
         "stripe unit": sizes(volume.stripe_unit_bytes, given("stripe_unit", parse_size(unit))),
         "stripe count": (volume.stripe_count, given("stripe_count", count)),
     }
-
-
-def source_traits(
-    cluster: Cluster,
-    volume: VolumeInfo,
-    wanted: str,
-    compare: Callable[[transfer_pb2.Transfer], Traits],
-    output: Output,
-) -> Traits:
-    """Of a volume that should have been loaded. `compare` gets the task that has loaded it."""
-    request = transfer_pb2.ListTransfersRequest(volume_id=volume.volume_id)
-    for task in cluster.client.call("ListTransfers", request).transfers:
-        if task.kind == "load" and task.volume_id == volume.volume_id:
-            return compare(task)
-    stored = cluster.client.call("GetVolume", meta_pb2.GetVolumeRequest(name=volume.name))
-    if volume.source or not stored.was_loaded:
-        return {"source": (volume.source, wanted)}
-    output.warn(f"The source of '{volume.name}' is not compared, because its task is forgotten.")
-    return {}

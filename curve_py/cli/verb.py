@@ -63,6 +63,9 @@ class Verb(typer.core.TyperCommand):
         for name, value in ctx.params.items():
             if isinstance(value, str) and (reading := reading_of(name, value)):
                 output.note(reading)
+        if ctx.params.get("if_needed"):
+            values = {name: value for name, value in ctx.params.items() if _is_given(ctx, name)}
+            repeat.check_names(self.title, values)
         if self.title in QUESTIONS:
             yes, question = ctx.params.pop("yes"), QUESTIONS[self.title](ctx.params)
             output.confirm(question, yes=yes or not question)

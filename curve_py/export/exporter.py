@@ -75,6 +75,7 @@ class Exporter:
         self._volumes: dict[str, Volume] = {}
         self._full_pools: dict[str, FullPoolWatch] = {}  # for each of the volumes
         self._options: dict[str, str] = {}  # likewise; see Export.options
+        self._admitted: dict[str, NvmeAccess] = {}  # of those that a client has added
         self._adding: set[str] = set()
         self._conversations = 0
         self._recording = asyncio.Lock()
@@ -193,6 +194,8 @@ class Exporter:
                     return await self._add(request, is_gone)
                 case "remove":
                     return await self._remove(request["volume"])
+                case "compare":  # no answer has the keys
+                    return {"same": self._admitted.get(request["volume"]) == _access_in(request)}
                 case "list":
                     return self._list()
             raise InvalidError(f"There is no verb '{request['verb']}'.")
@@ -205,8 +208,7 @@ class Exporter:
 
     async def _add(self, request: dict[str, Any], is_gone: IsGone) -> dict[str, Any]:
         name, mode = request["volume"], AttachMode(request["mode"])
-        hosts = tuple(NvmeHost(**host) for host in request.get("hosts", ()))
-        access = NvmeAccess(hosts, bool(request.get("any_host")))
+        access = _access_in(request)
         if name in self._volumes or name in self._adding:
             known = self._volumes.get(name)
             if known is None or not known.fenced:
@@ -234,6 +236,7 @@ class Exporter:
                 await asyncio.to_thread(volume.close)
                 raise
             self._keep(volume, request.get("options", ""), self._errors())
+            self._admitted[name] = access
         finally:
             self._adding.discard(name)
             self._has_changed = True
@@ -284,6 +287,7 @@ class Exporter:
             self._has_changed = True
             removed.append(self._fields(name))
             del self._volumes[name], self._options[name]
+            self._admitted.pop(name, None)
             watch = self._full_pools.pop(name)
             forced = await _end(asyncio.to_thread(self._server.remove, name), [volume])
             await self._look_at_pool(volume, watch.last_look)
@@ -330,6 +334,11 @@ class Exporter:
         node = self._cluster.node()
         volumes = {name: node.stats(volume.handle) for name, volume in list(self._volumes.items())}
         return self._server.metrics(volumes)
+
+
+def _access_in(request: dict[str, Any]) -> NvmeAccess:
+    hosts = tuple(NvmeHost(**host) for host in request.get("hosts", ()))
+    return NvmeAccess(hosts, bool(request.get("any_host")))
 
 
 def _check_waited_for(is_gone: IsGone) -> None:

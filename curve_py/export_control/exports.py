@@ -1,9 +1,9 @@
 """Exporter processes: one per address, with any number of volumes by name.
 
 Owns: run/exports/ with, for each process, its control socket, on which one JSON object per line is
-asked and answered: add, remove, list; and the list of its exports, which outlives a process that
-was not told to end them. The directory is the owner's alone, which is the access control of the
-socket. May block.
+asked and answered: add, remove, compare, list; and the list of its exports, which outlives a
+process that was not told to end them. The directory is the owner's alone, which is the access
+control of the socket. May block.
 """
 
 from __future__ import annotations
@@ -263,6 +263,15 @@ class Exports:
                 "See `curve volume list`. For an export on gateways, use `curve gateway unexport`.",
             )
         return removed, cut_off
+
+    def admits(self, export: Export, access: NvmeAccess) -> bool:
+        """Whether a running export is known to have exactly these hosts and keys."""
+        request = {"verb": "compare", "volume": export.volume, **asdict(access)}
+        for place, name in self._running_anywhere():
+            if place._processes.pid(name) == export.pid:
+                with contextlib.suppress(InvalidError):  # a process of 0.6.0 lacks the verb
+                    return bool(place._call(name, request)["same"])
+        return False
 
     def _check_no_client(self, volume: str, address: str) -> None:
         """A client that has just hung up may still be counted, so this waits a little."""

@@ -30,6 +30,8 @@ def test_a_drill_a_planned_switch_and_back_by_commands(sites, url):
         "standby"
     ]
     assert not b.curve("mirror", "follow", "db", "--from", url)["changed"]
+    again = ("mirror", "follow", "--all", "--from", url, "--rate", "1GiB/s", "--if-needed")
+    assert [b.curve(*again)["changed"] for _ in range(2)] == [True, False]
     sync("db", a, b)
     assert b.volumes.get("data").sector_bytes == 512
     assert b.curve("mirror", "drill", "db")["names"] == ["data-drill", "wal-drill"]

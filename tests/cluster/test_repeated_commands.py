@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+import base64
 import hashlib
 import io
 import json
+import os
 import sys
+import zlib
+from dataclasses import replace
 
 import pytest
 from harness.cluster import RunningCluster
+from harness.image_server import ImageServer
 
+from curve_py.cli import origins
 from curve_py.cli.main import main
 from curve_py.proto.meta_pb2 import RegisterNodeRequest
 
@@ -97,7 +103,7 @@ def test_a_set_up_and_its_removal(script, tmp_path):
         "volume create web 4MiB --encrypted": "encryption: no, not yes",
         "volume clone db@two copy": "source: db@one, not db@two",
         "volume clone db@two far": "source: db@one, not db@two",
-        "volume clone db@one web": "source: none, not db@one",
+        "volume clone db@one web": "source: none that is recorded, not db@one",
         "volume import image other.raw": "other.raw",
         f"volume import pinned disk.raw --sha256 {'0' * 64}": f", not {'0' * 64}",
         f"volume import image disk.raw --sha256 {'0' * 64}": "checked digest: none",
@@ -146,12 +152,108 @@ def test_names_that_were_used_before(script, site):
     script.differs("snapshot create a@s", "the id of volume 'a'")
     script.fails("trash restore a", "exists")
     script.fails("trash restore never", "not_found")
+    script.twice("trash restore a --as b")
+    script.differs("trash restore never --as b", "nothing shows that it was 'never'")
+    script.differs("trash restore a", "nothing shows that it was 'a'")
+    script.twice("volume delete b")
+    script.fails("volume delete b --skip-trash", "conflict", "is in the trash")
+    script.twice("trash purge b")
+    assert not script.run("volume delete b --skip-trash --if-needed")["changed"]
+    script.fails("volume delete a,b", "invalid", "not a valid name")
     with site.connect() as cluster:
         cluster.client.call("RegisterNode", RegisterNodeRequest(node_id="n1", zone="z"))
     script.twice("volume publish a --node n1")
     script.twice("volume unpublish a --node n1")
     script.twice(f"pool create empty {POOL}")
     script.twice("pool delete empty")
+
+
+@pytest.fixture(params=["record", "task"])
+def evidence(request, monkeypatch):
+    """With "task", the command sees its volumes as a cluster of 0.6.0 reports them."""
+    if request.param == "task":
+        real = origins._origin_of
+        monkeypatch.setattr(origins, "_origin_of", lambda c, v: real(c, replace(v, origin=None)))
+    return request.param
+
+
+def test_a_later_snapshot_or_backup_of_the_same_name_is_another_source(script, evidence):
+    v, backups = evidence, "--from ./backups"
+    script.twice(f"pool create {v} {POOL}", f"volume create {v} 4MiB", f"snapshot create {v}@s")
+    backup = f"backup create {v}@s --to ./backups"
+    copies = (
+        f"volume clone {v}@s {v}-near",
+        f"volume clone {v}@s {v}-far --pool {v}",
+        f"backup restore {v}@s {v}-back {backups} --wait",
+    )
+    script.twice(backup, *copies)
+    script.run(f"volume flatten {v}-far")
+    if evidence == "record":
+        script.run(f"volume flatten {v}-near")
+        script.run(f"volume move {v}-near --pool {v}")
+        origin = script.run(f"volume show {v}-near")["volume"]["origin"]
+        assert (origin["kind"], origin["source"]) == ("clone", f"{v}@s")
+    script.twice(f"backup delete {v}@s {backups}")
+    script.twice(backup)
+    script.differs(copies[2], "differs in backup")
+    script.twice(f"snapshot delete {v}@s")
+    assert not script.run(f"{copies[0]} --if-needed")["changed"]
+    script.twice(f"snapshot create {v}@s")
+    for line in copies[:2]:
+        script.differs(line, f"an earlier {v}@s")
+
+
+def test_an_image_that_has_changed_is_another_source(script, evidence, tmp_path):
+    image, old = tmp_path / "disk.raw", b"A" * 8192
+    image.write_bytes(old)
+    digest = f"--sha256 {hashlib.sha256(old).hexdigest()}"
+    with ImageServer(tmp_path) as server:
+        plain, checked = (f"volume import {evidence}-{name} disk.raw" for name in "ab")
+        remote = f"volume import {evidence}-c {server.url}/disk.raw --wait"
+        script.twice(plain, f"{checked} {digest}", remote)
+        script.differs(f"{plain} --format vmdk", "format")
+        image.write_bytes(old)
+        assert not script.run(f"{checked} --if-needed")["changed"]
+        image.write_bytes(b"B" * 8192)
+        for line in (plain, checked, remote):
+            script.differs(line, "may have changed")
+    image.unlink()
+    assert not script.run(f"{checked} {digest} --if-needed")["changed"]
+
+
+def test_a_replaced_nvme_key_is_refused(script, tmp_path):
+    def write_key():
+        key = os.urandom(32)
+        text = base64.b64encode(key + zlib.crc32(key).to_bytes(4, "little")).decode()
+        (tmp_path / "host.key").touch(0o600)
+        (tmp_path / "host.key").write_text(f"DHHC-1:00:{text}:")
+
+    host = "--allow-host nqn.2014-08.org.example:host --host-key host.key"
+    export = f"volume export keyed --nvme tcp:127.0.0.1:0 {host}"
+    write_key()
+    script.twice("volume create keyed 4MiB", export)
+    script.differs(f"{export} --metrics 127.0.0.1:1", "port of /metrics")
+    write_key()
+    script.differs(export, "having these keys: no")
+    script.twice("volume unexport keyed")
+
+
+def test_new_s3_credentials_are_applied(script, minio, monkeypatch):
+    bucket = minio.new_bucket()
+    monkeypatch.setenv("AWS_ENDPOINT_URL", minio.endpoint)
+    create = f"repository create offsite s3://{bucket}/named"
+    policy = f"policy create s3 --label s3 --every 7d --backup-to s3://{bucket}/policy"
+    script.twice(create, policy)
+    minio.change_secret()
+    for line in (create, policy):
+        script.run(f"{line} --if-needed", 1)
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", minio.secret_key)
+    script.twice(create)
+    script.run("backup list --from offsite")
+    assert not script.run(f"{policy} --if-needed")["changed"]
+    monkeypatch.setenv("AWS_ENDPOINT_URL", minio.endpoint.replace("127.0.0.1", "localhost"))
+    for line in (create, policy):
+        script.differs(line, "localhost")
 
 
 def test_nobody_is_asked_about_what_is_gone(script, monkeypatch, capsys):

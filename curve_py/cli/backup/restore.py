@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli import repeat
+from curve_py.cli import origins, repeat
 from curve_py.cli.backup.options import (
     FromOption,
     KeyOption,
@@ -21,12 +21,12 @@ from curve_py.cli.backup.options import (
     reachable_cluster,
     repository_url,
 )
-from curve_py.cli.backup.restored import restore_traits
 from curve_py.cli.options import AnyDirOption, JsonOption, PoolOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import labels_text
 from curve_py.cli.snapshot.fields import time_text
 from curve_py.cli.task.transfers import report_load
+from curve_py.cli.traits import volume_traits
 from curve_py.client import Cluster, VolumeInfo
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
@@ -106,12 +106,19 @@ def run(
                     backup, name, url, key_file=key_file, size=size, pool=pool, rate=rate
                 )
 
+            def traits(found: VolumeInfo) -> repeat.Traits:
+                return {
+                    **origins.restore_traits(cluster, found, url, backup, or_older=backup != asked),
+                    **volume_traits(found, size, pool),
+                }
+
             volume, changed = repeat.create(
                 f"Volume '{name}'",
                 restore,
                 partial(cluster.volumes().get, name),
-                partial(restore_traits, cluster, asked, url, size, pool, output),
+                traits,
                 is_unfinished=lambda found: found.load_id,
+                remedy=origins.REMEDY,
             )
             remarks = inheritance.sentence("restore"), _labels_line(volume)
             report_load(cluster, volume, output, *remarks, wait=wait, changed=changed)

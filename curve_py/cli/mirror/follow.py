@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.cli.mirror.fields import (
     KeyOption,
     RateOption,
@@ -15,6 +16,7 @@ from curve_py.cli.mirror.fields import (
 )
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.traits import places
 from curve_py.client import Cluster
 from curve_py.errors import InvalidError
 
@@ -48,7 +50,7 @@ def run(
         calls = cluster.mirrors()
         names = [name]
         if every_mirror:
-            names = sorted(set(calls.offered(url)) - {each.name for each in calls.list()})
+            names = _to_follow(cluster, url)
         before = [settings_of(cluster, each) for each in names]
         mirrors = [
             calls.follow(each, url, pool=pool, key_file=key_file, rate=rate, replace=replace)
@@ -60,3 +62,17 @@ def run(
         lines.append(f"This cluster is the {each.role} of mirror '{each.name}'.")
         lines += trouble_lines(each)
     Output(json).result({"mirrors": [asdict(each) for each in mirrors], "changed": changed}, *lines)
+
+
+def _to_follow(cluster: Cluster, url: str) -> list[str]:
+    """With --if-needed also the present standbys, which then get the options and credentials."""
+    names = set(cluster.mirrors().offered(url))
+    for known in cluster.mirrors().list():
+        if known.name in names and repeat.if_needed():
+            traits = {"repository": places(cluster, known.url, url)}
+            remedy = "Follow the other mirrors by their names, or disable this one."
+            repeat.check_same(f"Mirror '{known.name}'", traits, remedy)
+            if known.role == "standby":
+                continue
+        names.discard(known.name)
+    return sorted(names)

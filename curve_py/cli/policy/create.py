@@ -38,6 +38,9 @@ def run(
             partial(_traits, cluster, ctx.obj),
             remedy="See: curve policy update",
         )
+        if not changed and (ctx.obj["backup_to"] or "").strip().lower().startswith("s3:"):
+            # No answer has the stored credentials, so they are sent again.
+            policy = cluster.policies().update(name, **ctx.obj)
     if policy.deletions:
         Output(json).warn(f"Warning: {policy.deletions.warning}")
     repeat.report(
@@ -47,6 +50,7 @@ def run(
 
 def _traits(cluster: Cluster, options: PolicyOptions, found: PolicyInfo) -> repeat.Traits:
     from curve_py.backup.keys import read_key
+    from curve_py.backup.location import is_name
 
     request = request_of(found.name, options, exists=False)
     wanted = {field.name: value for field, value in request.ListFields()}
@@ -56,6 +60,11 @@ def _traits(cluster: Cluster, options: PolicyOptions, found: PolicyInfo) -> repe
         asked = format_duration(wanted[field]) if field in wanted else None
         return format_duration(present), asked
 
+    # A name differs from its URL, because it brings its own credentials and key.
+    present, asked = plan.url if plan else "", (options.get("backup_to") or "").strip()
+    repository: tuple[object, object] = present, asked or None
+    if not (is_name(present) or is_name(asked)):
+        repository = places(cluster, present, asked or None)
     selection = {
         part: (set(getattr(found, part)), set(getattr(request.selector, part)))
         for part in ("pools", "namespaces", "labels")
@@ -66,7 +75,7 @@ def _traits(cluster: Cluster, options: PolicyOptions, found: PolicyInfo) -> repe
         "interval": durations(found.every_seconds, "every_seconds"),
         "time zone": (found.time_zone, wanted.get("time_zone")),
         "snapshots to keep": (found.keep, wanted.get("keep")),
-        "repository": places(cluster, plan.url if plan else "", options.get("backup_to")),
+        "repository": repository,
         "backups to keep": (plan and plan.keep, wanted.get("keep_backups")),
         "rate": sizes(plan.bytes_per_second if plan else 0, wanted.get("bytes_per_second")),
         "verification": durations(found.verify_every_seconds, "verify_every_seconds"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from pathlib import Path
 from typing import Annotated
 
 import typer
@@ -52,4 +53,30 @@ def run(
             traits,
             remedy="See: curve repository update",
         )
+        if not changed:
+            before, found = found, _renew_secrets(cluster, found, key_file)
+            changed = found.changed_at_ms != before.changed_at_ms
     report(Output(json), found, changed=changed)
+
+
+def _renew_secrets(
+    cluster: Cluster, found: RepositoryInfo, key_file: Path | None
+) -> RepositoryInfo:
+    """No answer has the stored secrets, so they are sent again. Equal ones are no change."""
+    from curve_py.backup.keys import read_key
+
+    key = read_key(key_file)
+    has_earlier_keys = key is not None and len(key.identities) > 1
+    renews = found.has_credentials and _has_access_key(found.url)
+    if not (renews or has_earlier_keys):
+        return found
+    return cluster.repositories().update(
+        found.name, key_file=key_file if has_earlier_keys else None, credentials=renews or None
+    )
+
+
+def _has_access_key(url: str) -> bool:
+    from curve_py.backup.location import parse_location
+    from curve_py.backup.s3 import Bucket  # boto3 takes long to import
+
+    return bool(Bucket(parse_location(url)).secrets.access_key_id)

@@ -9,6 +9,7 @@ import typer
 from curve_py.cli import repeat
 from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
+from curve_py.cli.trash.options import check_not_only_trashed
 from curve_py.cli.trash.words import (
     SkipTrashOption,
     deleted_sentence,
@@ -40,6 +41,8 @@ def run(
     def delete(name: str) -> None:
         gone = {"deleted": name, "snapshots_kept": 0}
         with Cluster.connect(dir) as cluster, repeat.unless_gone(Output(json), gone):
+            if skip_trash:
+                check_not_only_trashed(cluster, name)
             share = cluster.shares().get(name)
             confirm_deletion(Output(json), name, share.labels, yes=yes)
             kept = cluster.volumes().get(name).snapshot_count

@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli import repeat
 from curve_py.client import Cluster
 from curve_py.client.trash.operations import TrashedVolume
 from curve_py.errors import ConflictError, InvalidError, NotFoundError
@@ -43,6 +44,22 @@ def chosen_volumes(
             )
         chosen += found
     return chosen
+
+
+def check_not_only_trashed(cluster: Cluster, name: str) -> None:
+    """For --skip-trash with --if-needed, to which a volume in the trash is not gone.
+
+    That one may be an earlier volume of this name, so only the user may choose to purge it.
+    """
+    if not repeat.if_needed():
+        return
+    present = repeat.look_up(lambda: cluster.volumes().get(name))
+    if present is None and (found := cluster.trash().find(name)):
+        ids = " ".join(f"--id {each.volume_id}" for each in found[:_NAMED_MAX])
+        raise ConflictError(
+            f"'{name}' is in the trash, so it is not deleted for good.",
+            f"Check `curve trash list`, and run: curve trash purge {ids}",
+        )
 
 
 def chosen_volume(cluster: Cluster, name: str | None, volume_id: int | None) -> TrashedVolume:

@@ -12,7 +12,8 @@ from curve_py.cli.output import Output
 from curve_py.cli.trash.options import IdOption, NameArgument, chosen_volume
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster, VolumeInfo
-from curve_py.errors import NotFoundError
+from curve_py.errors import ExistsError, NotFoundError
+from curve_py.proto.meta_pb2 import GetVolumeRequest
 
 
 def run(
@@ -33,10 +34,21 @@ def run(
             back = _restored(cluster, new_name or name, volume_id) if repeat.if_needed() else None
             if back is None:
                 raise
+            if name:
+                _check_was_trashed(cluster, back, name)
             volume, changed = back, False
     called = f"{'Share' if volume.is_share else 'Volume'} '{volume.name}'"
     fields = {"volume": volume_fields(volume)}
     repeat.report(Output(json), called, changed, fields, f"{called} is restored.")
+
+
+def _check_was_trashed(cluster: Cluster, volume: VolumeInfo, name: str) -> None:
+    request = GetVolumeRequest(volume_id=volume.volume_id)
+    if cluster.client.call("GetVolume", request).trash_name != name:
+        raise ExistsError(
+            f"Volume '{volume.name}' exists, but nothing shows that it was '{name}' in the trash.",
+            f"If it is the volume that you want, name it with --id {volume.volume_id}.",
+        )
 
 
 def _restored(cluster: Cluster, name: str | None, volume_id: int | None) -> VolumeInfo | None:

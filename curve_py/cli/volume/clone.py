@@ -7,11 +7,11 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli import repeat
+from curve_py.cli import origins, repeat
 from curve_py.cli.backup.options import LargerSizeOption
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.cli.traits import source_traits, volume_traits
+from curve_py.cli.traits import volume_traits
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.cli.volume.left_behind import inheritance_lines
 from curve_py.cli.volume.size import rounding_lines, size_text
@@ -35,16 +35,12 @@ def run(
     output, called = Output(json), f"Volume '{name}'"
 
     def traits(found: VolumeInfo) -> repeat.Traits:
-        origin: repeat.Traits = {"source": (found.source, source)}
-        if not found.source:  # a clone in another pool is loaded
-            origin = source_traits(
-                cluster, found, source, lambda task: {"source": (task.url, source)}, output
-            )
-        return {**origin, **volume_traits(found, size, pool)}
+        return {**origins.clone_traits(cluster, found, source), **volume_traits(found, size, pool)}
 
     with Cluster.connect(dir) as cluster:
         make = partial(cluster.volumes().clone, source, name, size=size, pool=pool)
-        volume, changed = repeat.create(called, make, partial(cluster.volumes().get, name), traits)
+        find = partial(cluster.volumes().get, name)
+        volume, changed = repeat.create(called, make, find, traits, remedy=origins.REMEDY)
         inherited = inheritance_lines(cluster, source, volume) if changed else []
     repeat.report(
         output,

@@ -9,6 +9,7 @@ import typer
 from curve_py.cli import repeat
 from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
+from curve_py.cli.trash.options import check_not_only_trashed
 from curve_py.cli.trash.words import (
     SkipTrashOption,
     deleted_sentence,
@@ -41,6 +42,8 @@ def run(
         gone = {"deleted": name, "snapshots_kept": 0}
         Exports(ClusterDirectory(dir)).release(name)
         with Cluster.connect(dir) as cluster, repeat.unless_gone(Output(json), gone):
+            if skip_trash:
+                check_not_only_trashed(cluster, name)
             volume = cluster.volumes().get(name)
             confirm_deletion(Output(json), name, volume.labels, yes=yes)
             kept = volume.snapshot_count

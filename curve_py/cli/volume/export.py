@@ -162,10 +162,13 @@ def run(
         return next(((each, []) for each in own if _is_at(each, address)), None)
 
     def traits(found: tuple[Export, list[str]]) -> repeat.Traits:
+        export = found[0]
         return {
-            "protocol": ("NVMe/TCP" if found[0].nqn else "NBD", "NVMe/TCP" if nvme else "NBD"),
-            "mode": (found[0].mode, str(mode)),
-            "options": (found[0].options, options),
+            "protocol": ("NVMe/TCP" if export.nqn else "NBD", "NVMe/TCP" if nvme else "NBD"),
+            "mode": (export.mode, str(mode)),
+            "options": (export.options, options),
+            "having these keys": (not host_key or exports.admits(export, access), True),
+            "port of /metrics": _metrics_ports(exports, export, metrics),
         }
 
     (export, fenced), changed = repeat.create(
@@ -184,6 +187,16 @@ def _is_at(export: Export, address: str) -> bool:
     """Port 0 stands for any."""
     host, _, port = address.rpartition(":")
     return export.address == address or (port == "0" and export.address.startswith(f"{host}:"))
+
+
+def _metrics_ports(
+    exports: VhostUserExports, export: Export, metrics: str
+) -> tuple[str, str | None]:
+    """The option is only for a new process, so it says nothing about one with other volumes."""
+    present, wanted = (each.rpartition(":")[2] for each in (export.http_address, metrics))
+    if wanted in ("", "0") or sum(each.pid == export.pid for each in exports.list()) > 1:
+        return present, None
+    return present, wanted
 
 
 def _summary(export: Export, fenced: list[str]) -> list[str]:

@@ -6,6 +6,7 @@ import contextlib
 from dataclasses import asdict
 
 from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.origins import origin_text
 from curve_py.cli.output import Output
 from curve_py.cli.selection import labels_text
 from curve_py.cli.snapshot.fields import schedule_text
@@ -73,6 +74,7 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
             ("sectors", f"{volume.sector_bytes} bytes"),
             ("stripes", f"{volume.stripe_count} of {format_size(volume.stripe_unit_bytes)}"),
             *[("limits", limits)] * bool(limits),
+            *([("origin", origin_text(volume.origin))] if volume.origin else []),
             *[("cloned from", volume.source + " (being flattened)" * volume.flattening)]
             * bool(volume.source),
             *[("not loaded yet", f"see: curve task wait {volume.load_id}")] * bool(volume.load_id),

@@ -3,10 +3,17 @@
 import pytest
 import typer.main
 
+from curve_py.access.token_names import token_name
 from curve_py.cli import repeat
 from curve_py.cli.output import Output
 from curve_py.cli.tree import app
-from curve_py.errors import ExistsError, ForbiddenError, NotFoundError, UnavailableError
+from curve_py.errors import (
+    ExistsError,
+    ForbiddenError,
+    InvalidError,
+    NotFoundError,
+    UnavailableError,
+)
 
 # Verbs of these names create and delete nothing that a script names.
 OTHER_WORDS = """
@@ -36,6 +43,97 @@ def test_every_verb_that_creates_or_deletes_has_the_option():
                 lacking.add(f"{noun} {word}")
     assert lacking == OTHER_VERBS.keys()
     assert having == repeat.VERBS
+
+
+# What becomes of each parameter when the work is done already. A plain one names the thing, or is
+# compared with it, or is applied to it. One with "-" says only how to do the work, or consents to
+# it, so the thing is the same whatever its value.
+PARAMETERS = {
+    "backup create": "snapshot to key_file full rate wait",
+    "backup delete": "names url -force -yes",
+    "backup keygen": "file",
+    "backup restore": "backup name url file key_file size pool rate wait -skip_damaged",
+    "gateway export": "volume gateway allow_host any_host host_key controller_key read_only -raw "
+    "timeout wait",
+    "gateway remove": "names",
+    "gateway unexport": "volume -force",
+    "key create": "name role output pool subject",
+    "key revoke": "names forget adopt",
+    "metadata schedule": "to every keep key_file no_encryption",
+    "metadata unschedule": "",
+    "mirror disable": "names volumes -force",
+    "mirror enable": "volumes to name every key_file rate replace",
+    "mirror follow": "name url every_mirror pool key_file rate replace",
+    "policy create": "name all_volumes pools namespaces labels at cron every time_zone keep "
+    "backup_to keep_backups rate verify_every key_file",
+    "policy delete": "names",
+    "pool create": "name replicas copysets auto_grow failure_domain -accept_risk disk_class quota "
+    "overcommit trash_time locality",
+    "pool delete": "names",
+    "repository create": "name url key_file pool credentials",
+    "repository delete": "names",
+    "share create": "name size allow address stripe_unit stripe_count pool",
+    "share delete": "names -force skip_trash -yes",
+    "share unpublish": "name node -force",
+    "snapshot create": "names group",
+    "snapshot delete": "names -force -yes",
+    "snapshot schedule": "volume every keep name backup_to keep_backups key_file rate no_backup "
+    "no_encryption",
+    "snapshot unschedule": "volume names",
+    "trash purge": "names volume_ids everything pool -yes",
+    "trash restore": "name volume_id new_name",
+    "volume clone": "source name size pool",
+    "volume create": "name size stripe_unit stripe_count pool sector_size label encrypted",
+    "volume delete": "names -force skip_trash -yes",
+    "volume detach": "name -force attachment",
+    "volume export": "name nbd nvme vhost_user socket_owner persist allow_host any_host host_key "
+    "controller_key read_only shared -migrate foreground metrics -steal raw",
+    "volume import": "name source image_format sha256 size pool sector_size rate wait",
+    "volume publish": "name node read_only shared",
+    "volume unexport": "name address -force",
+    "volume unpublish": "name node -force",
+}
+OF_EVERY_VERB = {"dir", "json", "metaservers", "secret", "if_needed"}
+DELETING_WORDS = "delete detach disable purge remove revoke unexport unpublish unschedule"
+
+
+@pytest.mark.parametrize("verb", sorted(repeat.VERBS))
+def test_the_option_accounts_for_every_parameter(verb):
+    """If this fails, make --if-needed compare or apply the new one, and then list it above."""
+    noun, word = verb.split()
+    command = typer.main.get_command(app).get_command(None, noun).get_command(None, word)
+    present = {each.name for each in command.params} - OF_EVERY_VERB
+    assert present == {each.removeprefix("-") for each in PARAMETERS[verb].split()}
+    if word in DELETING_WORDS.split():
+        naming = present & {"name", "names", "volume", "volumes", "node", "pool"}
+        assert repeat.NAMES.get(verb, {}).keys() == naming
+
+
+@pytest.mark.parametrize("name", ["a,b", "a b", "a;b", "", "a\r"])
+def test_a_malformed_name_is_not_gone(name):
+    for verb, forms in repeat.NAMES.items():
+        for parameter in forms:
+            if (verb, parameter) == ("snapshot unschedule", "names") and name:
+                continue  # it takes a list
+            with pytest.raises(InvalidError, match="not a valid name"):
+                repeat.check_names(verb, {parameter: [name]})
+
+
+def test_the_names_of_join_tokens_and_of_enrolled_keys_are_well_formed():
+    repeat.check_names("key revoke", {"names": [token_name("17.ab.by-init"), "node:a.example"]})
+
+
+def test_what_is_unfinished_resumes_only_if_it_is_the_same():
+    def resume(wanted):
+        def traits(found):
+            return {"size": (found, wanted)}
+
+        return repeat.create("It", lambda: "resumed", lambda: 7, traits, is_unfinished=bool)
+
+    with repeat.command_line({"if_needed"}):
+        assert resume(7) == ("resumed", True)
+        with pytest.raises(ExistsError, match="size: 7, not 8"):
+            resume(8)
 
 
 def test_the_loser_of_a_race_compares_what_the_winner_made():
