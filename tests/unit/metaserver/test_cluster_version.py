@@ -250,8 +250,7 @@ async def test_an_incomplete_upgrade_is_completed_with_only_a_majority(incomplet
     assert [each.replicator.state.log_version for each in parts[:2]] == [FLOOR] * 2
     assert not await is_noticed(cluster)
     status = await cluster.call("GetClusterStatus", pb.GetClusterStatusRequest())
-    assert status.log_awaits_enable
-    await run_async(cluster.client, enable_feature(None))
+    assert status.log_awaits_enable  # This release's own version needs every metaserver.
 
 
 @pytest.mark.parametrize("reads", [LOG_0_5], indirect=True)
