@@ -164,6 +164,7 @@ class MetaState:
         self.plain_ids: list[int] = []  # sorted
         self.unmatched: set[int] = set()  # volumes that changed since policies were matched to them
         self.attachment_count = 0
+        self.attachment_counts: Counter[int] = Counter()  # by pool
         self.migrating: set[int] = set()  # volumes with two exclusive attachments
         self.export_changes: Counter[str] = Counter()  # by gateway, for polls that wait
         self._exports_of_gateway: dict[str, set[int]] = {}
@@ -431,6 +432,7 @@ class MetaState:
         elif volume.trashed:
             self.trash_bytes[volume.pool_id] += sign * volume.size_bytes
         self.attachment_count += sign * len(volume.attachments)
+        self.attachment_counts[volume.pool_id] += sign * len(volume.attachments)
         if volume.attachments and volume.exclusive_attachments[1:]:
             (self.migrating.add if sign > 0 else self.migrating.discard)(volume.volume_id)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextvars import ContextVar
 from typing import Any
 
@@ -12,6 +12,7 @@ from metaserver.domain.events import Entry, Recorded, Signed
 from metaserver.domain.key_scope import in_pool, transfer_in_pool
 from metaserver.domain.state import MetaState
 from metaserver.features.access.records import KeyRecord
+from metaserver.features.pools.records import Pool
 from metaserver.features.transfers.records import Owner
 
 # None for the cluster's secret, and for the metaserver's own work.
@@ -33,6 +34,15 @@ def acting_owner() -> Owner:
 def own_pool() -> str:
     """The pool to which the acting key is limited, if any."""
     return key.pool if (key := acting_key.get()) else ""
+
+
+def visible_pools(state: MetaState) -> list[Pool]:
+    return [each for each in state.pools.values() if own_pool() in ("", each.name)]
+
+
+def visible_count(state: MetaState, volume_ids: Collection[int]) -> int:
+    """How many of these volumes the acting key may see."""
+    return sum(is_visible(state, i) for i in volume_ids) if own_pool() else len(volume_ids)
 
 
 def is_visible(state: MetaState, volume_id: int) -> bool:

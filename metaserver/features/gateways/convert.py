@@ -17,6 +17,7 @@ from metaserver.domain.limits import check_name
 from metaserver.domain.state import MetaState
 from metaserver.features.gateways.heartbeats import GatewayHeartbeats
 from metaserver.features.gateways.records import Export, ExportHost
+from metaserver.service.acting_key import is_visible
 
 PAGE_BYTES = 1024**2  # an answer ends with the export that takes it above this size
 
@@ -96,12 +97,17 @@ def export_message(state: MetaState, heartbeats: GatewayHeartbeats, export: Expo
 
 
 def gateway_messages(state: MetaState, heartbeats: GatewayHeartbeats) -> list[pb.Gateway]:
+    """The counts are those of the exports that the acting key may see."""
+    exports = {
+        name: [each for each in state.exports_on(name) if is_visible(state, each.volume_id)]
+        for name in state.gateways
+    }
     return [
         pb.Gateway(
             name=name,
             address=state.gateways[name].address,
-            export_count=state.export_count(name),
-            active_count=state.active_count(name),
+            export_count=len(exports[name]),
+            active_count=sum(each.active == name for each in exports[name]),
             state=heartbeats.state_of(name).value,
             version=last.version if (last := heartbeats.servers.get(name)) else "",
         )

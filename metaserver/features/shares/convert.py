@@ -13,6 +13,7 @@ from curve_py.types import NODE_CHARACTERS_MAX, volume_uuid
 from metaserver.domain.state import MetaState
 from metaserver.features.shares.heartbeats import ShareHeartbeats, mounted_by_hand
 from metaserver.features.shares.records import Share, ShareDirectory, ShareStep
+from metaserver.service.acting_key import is_visible
 
 _STATES = {
     ShareStep.UNASSIGNED: pb.SHARE_STATE_UNASSIGNED,
@@ -145,7 +146,7 @@ def add_details(
 
 
 def server_messages(state: MetaState, heartbeats: ShareHeartbeats) -> list[pb.ShareServer]:
-    counts = Counter(share.server for share in state.shares.values())
+    counts = Counter(share.server for i, share in state.shares.items() if is_visible(state, i))
     return [
         pb.ShareServer(
             node_id=node_id,

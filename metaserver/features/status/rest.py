@@ -21,7 +21,7 @@ from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, Limit, extended
 from metaserver.features.chunkservers.rest import Chunkserver
-from metaserver.service.acting_key import own_pool
+from metaserver.service.acting_key import visible_pools
 
 router = api_router(tag="cluster")
 
@@ -58,17 +58,15 @@ async def get_status(cluster: Cluster) -> Status:
     """The servers, capacity, copysets and recovery."""
     message = await cluster.leader_status()
     status, state = cluster_status(message), await cluster.state_as_of(message)
-    pools = state.pools.values()
+    pools = visible_pools(state)
     provisioned_bytes = sum(state.provisioned_bytes[p.pool_id] * p.replica_count for p in pools)
-    visible = {each.pool_id for each in pools if own_pool() in ("", each.name)}
-    troubles = (each for each in message.pool_conditions if each.pool_id in visible)
     servers = tuple(extended(Chunkserver, each) for each in status.chunkservers)
     return extended(
         Status,
         status,
         chunkservers=servers,
         provisioned_bytes=provisioned_bytes,
-        pool_conditions=[record_from(PoolCondition, each) for each in troubles],
+        pool_conditions=[record_from(PoolCondition, each) for each in message.pool_conditions],
     )
 
 

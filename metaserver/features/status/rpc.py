@@ -25,6 +25,7 @@ from metaserver.api.convert import schedule_message
 from metaserver.api.rpc import ALL, VIEWERS, Calls, rpc
 from metaserver.domain.log_version import NEWEST
 from metaserver.domain.ports import NodeView, RaftNode
+from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.tables import Tables
 from metaserver.domain.transfers import is_paused
@@ -62,7 +63,14 @@ from metaserver.features.transfers.convert import transfer_message
 from metaserver.features.transfers.records import DamagedBackup, Transfer, TransferKind
 from metaserver.features.transfers.workers import Workers
 from metaserver.features.trash.duties import TrashKeeper
-from metaserver.service.acting_key import is_task_visible, is_visible, narrow, own_pool
+from metaserver.service.acting_key import (
+    is_task_visible,
+    is_visible,
+    narrow,
+    own_pool,
+    visible_count,
+    visible_pools,
+)
 from metaserver.service.unreadable import unreadable_messages
 
 _ROLES = {
@@ -143,6 +151,9 @@ class StatusCalls(Calls):
         used_bytes = sum(server.usage.used_bytes for server in there)
         losses = await summarize_losses(state, self._meta.health)
         policy_troubles = await all_troubles(state, self._workers)
+        pools = {each.pool_id: each for each in visible_pools(state)}
+        if own_pool():
+            by_pool = {i: each for i, each in by_pool.items() if i in pools}
         counts = sum(by_pool.values(), CopysetCounts())
         stalls = (each for i, each in self._meta.health.stalls.current() if is_visible(state, i))
         troubled = (m for m in visible_mirrors(state) if self._sightings.verdict(m).state != "ok")
@@ -150,11 +161,11 @@ class StatusCalls(Calls):
             cluster=self._cluster_info(),
             leader=self._node_status(),
             chunkservers=servers,
-            pools=[pool_message(state, pool, heard) for pool in state.pools.values()],
-            volume_count=state.plain_volume_count,
-            volume_bytes=state.volume_bytes,
-            attachment_count=state.attachment_count,
-            deletions_pending=len(state.deletions),
+            pools=[pool_message(state, pool, heard) for pool in pools.values()],
+            volume_count=len(state.plain_ids_in(own_pool())),
+            volume_bytes=sum(state.provisioned_bytes[i] for i in pools),
+            attachment_count=sum(state.attachment_counts[i] for i in pools),
+            deletions_pending=sum(len(state.deletions_by_pool().get(i, ())) for i in pools),
             capacity_bytes=max(
                 usable_bytes, used_bytes
             ),  # a majority writes on without a full store
@@ -170,9 +181,9 @@ class StatusCalls(Calls):
             snapshots=snapshot_summary(state),
             transfers=_transfer_summary(state, self._workers, self._backup_notes.shown()),
             near_limits=near_limits(state, self._chains, _TROUBLES_MAX),
-            share_count=len(state.shares),
+            share_count=visible_count(state, state.shares),
             gateway_count=len(state.gateways),
-            export_count=len(state.exports),
+            export_count=visible_count(state, state.exports),
             losses=losses,
             policy_troubles=policy_troubles,
             metadata_reverted=self._replicator.is_reverted,
@@ -240,7 +251,7 @@ class StatusCalls(Calls):
             contradicted=view.contradicted,
             awaits_restore=replicator.is_to_be_restored,
             configured_cluster_id=self._meta.configured_cluster_id,
-            volume_count=state.plain_volume_count,
+            volume_count=len(state.plain_ids_in(own_pool())),
             pid=os.getpid(),
             hostname=socket.gethostname(),
             helm_release=own_release(),
@@ -315,10 +326,12 @@ def snapshot_summary(state: MetaState) -> snapshot_pb2.SnapshotSummary:
         for schedule in volumes[i].schedules
         if schedule.failure and not schedule.policy
     )
+    listed_ids = state.ids_in_pool(By.POOL_SNAPSHOT, own_pool()) if own_pool() else index.listed_ids
+    damaged_ids = sorted(i for i in index.damaged if is_visible(state, i))
     return snapshot_pb2.SnapshotSummary(
-        snapshot_count=len(index.listed_ids),
-        damaged_count=len(index.damaged),
-        damaged_names=[volumes[i].name for i in sorted(index.damaged)[:_TROUBLES_MAX]],
+        snapshot_count=len(listed_ids),
+        damaged_count=len(damaged_ids),
+        damaged_names=[volumes[i].name for i in damaged_ids[:_TROUBLES_MAX]],
         failed_schedules=islice(failed, _TROUBLES_MAX),
     )
 
@@ -350,6 +363,7 @@ def _transfer_summary(
     own = (t for t in troubled if is_task_visible(state, t.transfer_id))
     shown = _of_each_kind(own, lambda t: (t.kind, workers.view(t)[0]))
     late = (e for e in overdue(state, clock.now_ms(), with_policies=False) if _is_own(state, e[0]))
+    damaged = [each for each in damaged if is_visible(state, each.volume_id)]
     return transfer_pb2.TransferSummary(
         troubled=[transfer_message(workers, each) for each in shown],
         orphaned=orders_message(state, orphaned, _TROUBLES_MAX),
@@ -378,7 +392,10 @@ def _is_own(state: MetaState, name: str) -> bool:
 
 
 def _narrow_status(state: MetaState, answer: pb.ClusterStatus) -> None:
-    narrow(answer.snapshots.damaged_names, lambda name: _is_own(state, name))
+    pool_ids = {each.id for each in answer.pools}
+    narrow(answer.losses.lost, lambda each: each.pool_id in pool_ids)
+    narrow(answer.losses.blocked, lambda each: each.pool_id in pool_ids)
+    narrow(answer.recovery.needs, lambda each: each.pool in ("", own_pool()))
     narrow(answer.transfers.orphaned.orders, lambda each: _is_own(state, each.volume))
     if own_pool():
         answer.transfers.orphaned.omitted_count = 0
