@@ -149,6 +149,7 @@ async def serve(
     http = None
     server = make_server(None, registry)
     cluster = AsyncCluster(settings.metaservers, credential)
+    cluster.reports_failed_detach = False
     io_threads = settings.io_threads or automatic_threads(len(os.sched_getaffinity(0)))
     cluster.node().allow_threads(io_threads)
     records = Records(settings.directory)

@@ -15,7 +15,7 @@ import threading
 from collections import deque
 
 from curve_py.client.cluster import Cluster
-from curve_py.client.core.attachment import attach_blocking, attach_request, detach
+from curve_py.client.core.attachment import attach_blocking, attach_request, try_to_detach
 from curve_py.client.core.calls import run
 from curve_py.client.core.map_watch import MapWatcher
 from curve_py.client.core.stalls import STALL, StallReporter
@@ -55,7 +55,7 @@ def feed_maps(cluster: Cluster, volume: str, mode: AttachMode) -> None:
         stalls.close()
         watcher.close()
         if not lost:
-            run(cluster.client, detach(attachment))
+            run(cluster.client, try_to_detach(attachment))
     if lost:
         raise FencedError(lost[0])
 

@@ -34,6 +34,7 @@ def main() -> None:
     with contextlib.suppress(ConfigError):  # only with the file does it follow a rotation
         credential = Credential.load_for_server(Path(settings["secret_file"]))
     cluster = Cluster(settings["metaservers"], credential)
+    cluster.reports_failed_detach = False
     Worker(cluster).run(threading.Event(), IDLE_SECONDS)
     os._exit(0)
 

@@ -38,6 +38,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         about = "Carries out the backups, restores and imports of a Curve cluster."
         settings = load_settings(WorkerSettings, PROGRAM, about, arguments)
         cluster = Cluster(settings.metaservers, Credential.load(settings.secret_file, "worker"))
+        cluster.reports_failed_detach = False
         cluster.node()  # a host that cannot do I/O must take no work
     except (CurveError, OSError, MemoryError) as error:
         return fail(PROGRAM, error)

@@ -32,6 +32,7 @@ class ClientImageCopier:
         from curve_py.client.snapshots.diff import RangeScan
 
         async with AsyncCluster(self._metaservers, self._credential) as cluster:
+            cluster.reports_failed_detach = False
             volumes = cluster.volumes()
             source = await volumes.open(
                 snapshot_name, AttachMode.READ_ONLY, holder=COPY_HOLDER, raw=True

@@ -13,9 +13,10 @@ from typing import Self
 from curve_py.access.credential import Credential
 from curve_py.client.core import attachment
 from curve_py.client.core.async_volume import AsyncVolume
-from curve_py.client.core.calls import run_async
+from curve_py.client.core.calls import noted_on, run_async
 from curve_py.client.core.native import Buffer, VolumeNode, start_node
 from curve_py.client.core.stalls import StallReporter
+from curve_py.errors import UnavailableError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.volumes import AttachMode, attach_mode
 from curve_py.service.meta_client import AsyncMetaClient
@@ -35,6 +36,8 @@ class AsyncConnection:
         # The future and the volume handle of each request in flight, even of a cancelled one.
         self._inflight: dict[int, tuple[asyncio.Future[None], int]] = {}
         self._settle_waiters: list[tuple[set[int], asyncio.Future[None]]] = []
+        # False in a service, which logs a failed detach: its successor or the leader ends it.
+        self.reports_failed_detach = True
         self._open: set[AsyncVolume] = set()
         self._pending_detaches: set[asyncio.Task[None]] = set()
 
@@ -117,9 +120,16 @@ class AsyncConnection:
         task.add_done_callback(self._pending_detaches.discard)
 
     async def close(self) -> None:
-        """Closes the open volumes and the connection. The call is idempotent."""
+        """Closes the open volumes and the connection. The call is idempotent. Raises
+        UnavailableError, after it has closed everything, if a volume may still be attached.
+        """
+        failures = []
         for volume in list(self._open):
-            await volume.close()
+            try:
+                await volume.close()
+            except UnavailableError as error:
+                failures.append(error)
+                self.forget(volume)
         await asyncio.gather(*self._pending_detaches)
         node, self._node = self._node, None
         if self._stalls is not None:
@@ -131,12 +141,15 @@ class AsyncConnection:
             if not settled.done():
                 settled.set_result(None)
         await self.client.close()
+        if failures:
+            raise failures[0]
 
     async def __aenter__(self) -> Self:
         return self
 
-    async def __aexit__(self, *_: object) -> None:
-        await self.close()
+    async def __aexit__(self, _kind: object, raised: BaseException | None, _trace: object) -> None:
+        with noted_on(raised):
+            await self.close()
 
 
 class AsyncVolumeOpener:
@@ -185,7 +198,7 @@ class AsyncVolumeOpener:
             volume = AsyncVolume(self._connection, request.name, mode, attached, on_change)
         except Exception:
             if not request.continues_attachment_id:
-                await run_async(self._client, attachment.detach(attached))
+                await run_async(self._client, attachment.try_to_detach(attached))
             raise
         self._connection.remember(volume)
         return volume

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Self
 
 from curve_py import supervisor
 from curve_py.client.core import full_pool
-from curve_py.client.core.attachment import Attached, detach, fetch_map, resize
-from curve_py.client.core.calls import Operation, run_async
+from curve_py.client.core.attachment import Attached, detach, fetch_map, resize, try_to_detach
+from curve_py.client.core.calls import Operation, noted_on, run_async
 from curve_py.client.core.map_watch import watch_map
 from curve_py.client.core.native import BLOCK_STATUS, FLUSH, READ, WRITE, WRITE_ZEROES, Buffer
 from curve_py.client.core.volume_base import VolumeBase
@@ -160,10 +160,11 @@ class AsyncVolume(VolumeBase):
         """Waits for the requests in flight and detaches the volume.
 
         The call is idempotent, and every caller waits until the volume is detached. Closing
-        continues if the caller is cancelled.
+        continues if the caller is cancelled. Raises UnavailableError if no metaserver confirms the
+        detach within 5 s, and another call then tries again.
         """
         self._closed = True
-        if self._closing is None:
+        if self._closing is None or (self._closing.done() and not self._detached):
             self._closing = asyncio.create_task(self._close())
         await asyncio.shield(self._closing)
 
@@ -172,12 +173,14 @@ class AsyncVolume(VolumeBase):
         await supervisor.cancel([self._watching])
         await asyncio.to_thread(self._node.close_volume, self._handle)
         if not self._lost:
-            await run_async(self._connection.client, detach(self.attachment))
+            end = detach if self._connection.reports_failed_detach else try_to_detach
+            await run_async(self._connection.client, end(self.attachment))
         self._detached = True
         self._connection.forget(self)
 
     async def __aenter__(self) -> Self:
         return self
 
-    async def __aexit__(self, *_: object) -> None:
-        await self.close()
+    async def __aexit__(self, _kind: object, raised: BaseException | None, _trace: object) -> None:
+        with noted_on(raised):
+            await self.close()

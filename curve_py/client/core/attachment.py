@@ -7,6 +7,7 @@ runs the operations, and map_watch.py follows the attachment's map.
 from __future__ import annotations
 
 import contextlib
+import logging
 import os
 import socket
 import sys
@@ -14,7 +15,16 @@ from dataclasses import dataclass, field
 
 from curve_py.client.core.calls import Operation, Rpc, run
 from curve_py.discovery.place import own_place
-from curve_py.errors import ConflictError, CurveError, InvalidError
+from curve_py.errors import (
+    ConflictError,
+    CurveError,
+    FencedError,
+    ForbiddenError,
+    InvalidError,
+    NotFoundError,
+    UnauthenticatedError,
+    UnavailableError,
+)
 from curve_py.linux.process_age import is_running_since
 from curve_py.proto import meta_pb2 as pb
 from curve_py.qos import AttachmentQos
@@ -34,6 +44,7 @@ from curve_py.volume_map import (
 FENCE_SECONDS = 60.0  # for calls that are answered once every copyset has applied a fence (R12)
 ATTACH_SECONDS = FENCE_SECONDS
 DETACH_SECONDS = 5.0
+_log = logging.getLogger(__name__)
 
 
 def default_holder() -> str:
@@ -179,20 +190,35 @@ def resize(attachment: Attached, size_bytes: int) -> Operation[bytes]:
 
 
 def detach(attachment: Attached) -> Operation[None]:
-    """Ends the attachment, if a metaserver answers soon."""
-    return _try_to_detach(
-        pb.DetachVolumeRequest(
-            volume_id=attachment.volume_id, attachment_id=attachment.attachment_id
-        )
+    """Ends the attachment. Raises UnavailableError unless a metaserver confirms that soon."""
+    request = pb.DetachVolumeRequest(
+        volume_id=attachment.volume_id, attachment_id=attachment.attachment_id
     )
+    try:
+        yield Rpc("DetachVolume", request, DETACH_SECONDS)
+    except (NotFoundError, FencedError, ForbiddenError, UnauthenticatedError):
+        return  # the deletion of a volume and the revocation of a key end their attachments
+    except CurveError as error:
+        raise UnavailableError(
+            f"The volume is closed and its writes are durable, but it may still be attached. "
+            f"{error.message}",
+            "Close it again once the metaservers answer, or run: "
+            f"curve volume detach NAME --attachment {attachment.attachment_id}",
+        ) from error
+
+
+def try_to_detach(attachment: Attached) -> Operation[None]:
+    """For a caller that has another error to report, or whose successor replaces the attachment."""
+    try:
+        yield from detach(attachment)
+    except UnavailableError as error:
+        _log.warning("a volume stays attached", extra={"error": str(error)})
 
 
 def give_up(request: pb.AttachVolumeRequest) -> Operation[None]:
-    """Undoes an interrupted attach, whether or not the metaservers have carried it out."""
-    return _try_to_detach(pb.DetachVolumeRequest(attach_request_id=request.header.request_id))
-
-
-def _try_to_detach(request: pb.DetachVolumeRequest) -> Operation[None]:
-    """A failure is not an error, because the program's next attach replaces the attachment."""
+    """Undoes an interrupted attach, whether or not the metaservers have carried it out. A failure
+    is not an error, because the caller has the interruption to report.
+    """
+    undoing = pb.DetachVolumeRequest(attach_request_id=request.header.request_id)
     with contextlib.suppress(CurveError):
-        yield Rpc("DetachVolume", request, DETACH_SECONDS)
+        yield Rpc("DetachVolume", undoing, DETACH_SECONDS)

@@ -10,13 +10,14 @@ An interruption (Ctrl-C, a cancelled await) does not reach the operation, which 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import contextvars
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple, TypeVar
 
 from curve_py import clock
-from curve_py.errors import CurveError
+from curve_py.errors import CurveError, UnavailableError
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS, AsyncMetaClient, MetaClient
 
 Result = TypeVar("Result")
@@ -147,3 +148,14 @@ async def _take_async(client: AsyncMetaClient, step: Step) -> Any:
             return error
 
     return await asyncio.gather(*map(ask, step.addresses))
+
+
+@contextlib.contextmanager
+def noted_on(raised: BaseException | None) -> Iterator[None]:
+    """Keeps a failed `close` from hiding the exception that has ended a `with` block."""
+    try:
+        yield
+    except UnavailableError as error:
+        if raised is None:
+            raise
+        raised.add_note(str(error))

@@ -13,7 +13,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Self
 
 from curve_py.access.credential import Credential
-from curve_py.client.core.calls import run
+from curve_py.client.core.calls import noted_on, run
+from curve_py.errors import UnavailableError
 from curve_py.records.volumes import AttachMode, attach_mode
 from curve_py.service.forks import check_not_forked
 from curve_py.service.meta_client import MetaClient
@@ -36,6 +37,8 @@ class Connection:
         self._open: list[Volume] = []
         self._lock = threading.RLock()  # a signal handler may close it
         self._pid = os.getpid()
+        # False in a service, which logs a failed detach: its successor or the leader ends it.
+        self.reports_failed_detach = True
 
     @property
     def client(self) -> MetaClient:
@@ -66,27 +69,36 @@ class Connection:
 
     def close(self) -> None:
         """Closes the open volumes and the connection. The call is idempotent. If it is interrupted,
-        another call finishes the work.
+        another call finishes the work. Raises UnavailableError, after it has closed everything, if
+        a volume may still be attached.
         """
         if self._pid != os.getpid():
             return  # a forked child must not close its parent's cluster
         with self._lock:
             volumes = self._open
+        failures = []
         for volume in volumes:
-            volume.close()
+            try:
+                volume.close()
+            except UnavailableError as error:
+                failures.append(error)
         with self._lock:
+            self._open = []
             node, self._node = self._node, None
         if self._stalls is not None:
             self._stalls.close()
         if node is not None:
             node.close()
         self._client.close()
+        if failures:
+            raise failures[0]
 
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_: object) -> None:
-        self.close()
+    def __exit__(self, _kind: object, raised: BaseException | None, _trace: object) -> None:
+        with noted_on(raised):
+            self.close()
 
 
 class VolumeOpener:
@@ -125,7 +137,8 @@ class VolumeOpener:
         attached = attachment.attach_blocking(client, request)
 
         def detach() -> None:
-            run(client, attachment.detach(attached))
+            reports = connection.reports_failed_detach
+            run(client, (attachment.detach if reports else attachment.try_to_detach)(attached))
 
         def resize(size_bytes: int) -> None:
             volume.take_map(run(client, attachment.resize(attached, size_bytes)))
@@ -137,7 +150,7 @@ class VolumeOpener:
         try:
             volume = Volume(node, name, mode, attached, watch, detach, resize, refresh, client)
         except BaseException:
-            detach()
+            run(client, attachment.try_to_detach(attached))
             raise
         connection.remember(volume)
         return volume

@@ -18,7 +18,7 @@ from typing import Self
 
 from curve_py.client.core import full_pool
 from curve_py.client.core.attachment import Attached
-from curve_py.client.core.calls import run
+from curve_py.client.core.calls import noted_on, run
 from curve_py.client.core.map_watch import MapWatcher, OnLost, OnMap
 from curve_py.client.core.native import (
     BLOCK_STATUS,
@@ -228,7 +228,8 @@ class Volume(VolumeBase):
     def close(self) -> None:
         """Waits for the requests in flight and detaches the volume. The call is idempotent, and
         every caller waits until the volume is detached. If it is interrupted, another call finishes
-        the work.
+        the work. Raises UnavailableError if no metaserver confirms the detach within 5 s, and
+        another call then tries again.
 
         When a signal handler calls it, the interrupted request of the same thread raises
         ClosedError. In a forked child it does nothing, because the volume belongs to the parent.
@@ -255,5 +256,6 @@ class Volume(VolumeBase):
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_: object) -> None:
-        self.close()
+    def __exit__(self, _kind: object, raised: BaseException | None, _trace: object) -> None:
+        with noted_on(raised):
+            self.close()

@@ -53,7 +53,7 @@ async def check_unused(meta: Metaserver, name: str, attachments: Sequence[Attach
 async def end_predecessors(
     meta: Metaserver, command: AttachVolume, ended_ids: Collection[int]
 ) -> None:
-    """Ends the attachments in the way of this attach if all are its holder's own, and else none.
+    """Ends the attachments in the way of this attach if all are its holder's own and unused.
 
     `ended_ids` are those whose process the caller has seen gone. Raises CurveError.
     """
@@ -68,7 +68,7 @@ async def end_predecessors(
         is_own = is_same_program(each.holder, command.holder) and each.key == key_name
         if each.node_id or not is_own or not (is_name or each.attachment_id in ended_ids):
             return
-    if await find_user(meta, [a for a in earlier if not (is_name and a.host == command.host)]):
+    if await find_user(meta, earlier):
         return
     for each in earlier:
         await meta.change(DetachVolume(new_uuid(), volume.volume_id, each.attachment_id))

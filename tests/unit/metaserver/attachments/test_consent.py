@@ -51,12 +51,13 @@ async def test_a_request_without_a_word_takes_nothing(cluster):
     assert await holders(cluster) == ["second"]
 
 
-async def test_a_name_replaces_its_own_attachment_but_no_running_one_of_another_host(cluster):
+async def test_a_name_replaces_its_own_attachment_but_no_running_one(cluster):
     await create(cluster)
     async with in_use(cluster, await attach(cluster, "app", host="a")):
-        with pytest.raises(ConflictError):
-            await attach(cluster, "app", host="b", steal=False)
-        again = await attach(cluster, "app", host="a", steal=False)
+        for host in "ab":
+            with pytest.raises(ConflictError):
+                await attach(cluster, "app", host=host, steal=False)
+    again = await attach(cluster, "app", host="a", steal=False)
     assert (await attach(cluster, "app", host="b", steal=False)).epoch > again.epoch
 
 
