@@ -130,7 +130,6 @@ def _ask(given: Mapping[str, Any], kind: str, prefix: str) -> list[str]:
     """Asks all metaservers at once, so that a dead one costs no time."""
     from curve_py.discovery.resolve import resolve  # too slow for a --help
     from curve_py.errors import CurveError, NotLeaderError
-    from curve_py.local.elsewhere import ENV_METASERVERS, ENV_SECRET
     from curve_py.proto.names_pb2 import ListNamesRequest
     from curve_py.service.meta_client import MetaClient
 
@@ -149,14 +148,11 @@ def _ask(given: Mapping[str, Any], kind: str, prefix: str) -> list[str]:
                 answers.put(None)
 
     directory = typed(given.get("dir"))
-    listed = typed(",".join(given.get("metaservers") or ())) or os.environ.get(ENV_METASERVERS)
-    secret = typed(given.get("secret")) or os.environ.get(ENV_SECRET)
+    listed = typed(",".join(given.get("metaservers") or ()))
+    secret = typed(given.get("secret"))
     answers: queue.Queue[list[str] | None] = queue.Queue()
     with contextlib.suppress(CurveError, OSError, queue.Empty):
-        if listed and not directory:
-            client = MetaClient(*resolve(None, [listed], secret))
-        else:
-            client = MetaClient(*resolve(directory or None, None, None))
+        client = MetaClient(*resolve(directory or None, listed or None, secret or None))
         addresses, deadline = list(client.metaservers), time.monotonic() + WAIT_SECONDS
         for address in addresses:
             threading.Thread(target=ask, args=(address,), daemon=True).start()

@@ -77,7 +77,7 @@ SecretOption = Annotated[
     typer.Option(
         "--secret",
         metavar="FILE",
-        help="That cluster's secret file; or $CURVE_SECRET_FILE.",
+        help="File with a key or the cluster's secret; or $CURVE_SECRET_FILE.",
         show_default=False,
     ),
 ]

@@ -9,7 +9,7 @@ import json
 import os
 import re
 from collections.abc import Callable, Sequence
-from pathlib import Path
+from dataclasses import replace
 from typing import Annotated, Any, TypeVar
 
 import typer
@@ -72,6 +72,8 @@ class Verb(typer.core.TyperCommand):
         ctx.obj = {each.name: ctx.params.pop(each.name) for each in self.shared}
         given = {name for name in ctx.params if _is_given(ctx, name)}
         ctx.params.pop("if_needed", None)
+        if self.title.startswith("bench ") and not ctx.params.get("dir"):
+            _forget_given_key()
         with repeat.command_line(given):
             return super().invoke(ctx)
 
@@ -82,34 +84,32 @@ def _is_given(ctx: Any, parameter: str) -> bool:
 
 
 class _ClusterVerb(Verb):
-    """Has --metaservers and --secret, which give the function `run` its `dir`."""
+    """Has --metaservers and --secret, which give the function `run` its `dir` and its key."""
 
     wants_running = True
 
     def invoke(self, ctx: Any) -> Any:
         from curve_py.discovery.directory import ClusterDirectory  # not for a --help
-        from curve_py.local.elsewhere import find_directory
+        from curve_py.discovery.resolve import acting_on, choose
+        from curve_py.local.elsewhere import directory_for
         from curve_py.local.running import check_running
 
-        listed = [text for text in ctx.params.pop("metaservers") or () if text]
-        given, secret = ctx.params["dir"], ctx.params.pop("secret")
-        ctx.params["dir"] = find_directory(given, listed, secret) or _directory_of_host()
+        listed = ctx.params.pop("metaservers") or None
+        choice = choose(ctx.params["dir"], listed, ctx.params.pop("secret"))
+        if choice.addresses:
+            ctx.params["dir"] = directory_for(choice.addresses).path
+            choice = replace(choice, directory=ctx.params["dir"])
         if self.wants_running:
             check_running(ClusterDirectory(ctx.params["dir"]))
-        return super().invoke(ctx)
+        with acting_on(choice):
+            return super().invoke(ctx)
 
 
-def _directory_of_host() -> Path | None:
-    """Selects the cluster that this host has joined, and its node agent. None: there is none."""
-    from curve_py.discovery.resolve import host_cluster
-    from curve_py.local.elsewhere import find_directory
+def _forget_given_key() -> None:
+    """A benchmark's own clusters have secrets of their own, also for its child processes."""
+    from curve_py.discovery.resolve import ENV_SECRET  # not for a --help
 
-    if (joined := host_cluster()) is None:
-        return None
-    from curve_py.local.agent import ENV_SOCKET
-
-    os.environ.setdefault(ENV_SOCKET, joined.agent_socket)
-    return find_directory(None, joined.metaservers, joined.secret_file)
+    os.environ.pop(ENV_SECRET, None)
 
 
 def _other_cluster(metaservers: MetaserversOption = None, secret: SecretOption = None) -> None:

@@ -52,9 +52,9 @@ class AsyncCluster(AsyncConnection):
         metaservers: Sequence[str] | None = None,
         secret: bytes | Path | str | None = None,
     ) -> AsyncCluster:
-        """Returns a client of the cluster in `dir`, which `curve up` created; without arguments,
-        that of the default directory. For any other cluster, pass `metaservers` (HOST:PORT, as a
-        list or separated by commas) and `secret` (32 bytes, or the path of the secret file).
+        """Returns a client of the cluster in `dir`, which `curve up` created, or of that with these
+        `metaservers` (HOST:PORT, as a list or separated by commas). `secret` is 32 bytes, or the
+        path of a key or of the secret. What is left out is found as the `curve` command finds it.
 
         It contacts no server yet. Raises CurveError.
         """

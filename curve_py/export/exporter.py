@@ -41,6 +41,7 @@ from curve_py.export.servers import NbdServer, NvmeServer, Server
 from curve_py.export_control.export_socket import remove_dead_socket
 from curve_py.export_control.exports import NVME_PREFIX, START_SECONDS, Export, Exports, short_path
 from curve_py.host_errors import explain
+from curve_py.local.borrowed_rights import identity
 from curve_py.local.processes import Processes
 from curve_py.nvme import NvmeAccess, NvmeHost
 from curve_py.proto import meta_pb2 as pb
@@ -71,6 +72,8 @@ class Exporter:
     ) -> None:
         self._directory = directory
         self._cluster = cluster or Cluster.connect(directory.path)
+        self._cluster.reports_failed_detach = False
+        self._key = identity(self._cluster.credential)
         self._wanted, self._metrics = address, metrics
         self._volumes: dict[str, Volume] = {}
         self._full_pools: dict[str, FullPoolWatch] = {}  # for each of the volumes
@@ -143,6 +146,7 @@ class Exporter:
         return {
             "exports": [self._fields(name) for name in self._volumes],
             "connected": self._server.connected(usable),
+            "key": self._key,
         }
 
     async def _watch_pools(self) -> None:
@@ -209,6 +213,11 @@ class Exporter:
     async def _add(self, request: dict[str, Any], is_gone: IsGone) -> dict[str, Any]:
         name, mode = request["volume"], AttachMode(request["mode"])
         access = _access_in(request)
+        if request.get("key", self._key) != self._key:
+            raise ConflictError(
+                f"The process that exports at {self._server.address} has another key.",
+                "Export the volume at another address, or give the key of the exports there.",
+            )
         if name in self._volumes or name in self._adding:
             known = self._volumes.get(name)
             if known is None or not known.fenced:

@@ -7,12 +7,14 @@ file. systemd starts a persistent vhost-user export by its --record.
 from __future__ import annotations
 
 import argparse
+import asyncio
 import os
 import threading
 from collections.abc import Sequence
 from pathlib import Path
 
 from curve_py.arguments import Parser
+from curve_py.client import Cluster
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, FencedError
 from curve_py.export.exporter import Exporter
@@ -37,6 +39,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument(
         "--address", help="unix:PATH or HOST:PORT for NBD, nvme+tcp://HOST:PORT or vhost-user:PATH"
     )
+    parser.add_argument("--secret", type=Path, help="a key, instead of the directory's secret")
     parser.add_argument("--metrics", default="", help="HOST:PORT for /metrics")
     parser.add_argument("--record", type=Path, help="read a vhost-user export's settings from it")
     parser.add_argument(
@@ -48,8 +51,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     given = parser.parse_args(arguments)
     if not (given.record or (given.dir and given.address)):
         parser.error("--dir and --address are required")
-    if given.record and (given.dir or given.address or given.metrics):
-        parser.error("--dir, --address and --metrics have no effect with --record")
+    if given.record and (given.dir or given.address or given.secret or given.metrics):
+        parser.error("--secret, --dir, --address and --metrics have no effect with --record")
     if given.refuse_after is not None and not given.record:
         parser.error("--refuse-after has no effect without --record")
     set_up_logging("exporter", "INFO")
@@ -59,9 +62,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
     directory = ClusterDirectory(given.dir)
     if given.address.startswith(VHOST_USER_PREFIX):
         return _serve_vhost_user(record_file(directory, given.address), None)
-    return run_service(
-        EXPORTER_PROGRAM, lambda stop: Exporter(directory, given.address, given.metrics).serve(stop)
-    )
+
+    async def serve(stop: asyncio.Event) -> None:
+        cluster = Cluster.connect(directory.path, secret=given.secret)
+        await Exporter(directory, given.address, given.metrics, cluster).serve(stop)
+
+    return run_service(EXPORTER_PROGRAM, serve)
 
 
 def _seconds(text: str) -> float:

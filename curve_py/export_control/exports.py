@@ -28,6 +28,7 @@ from curve_py import clock
 from curve_py.addresses import is_loopback, numeric_address, parse_address
 from curve_py.client import Cluster
 from curve_py.discovery.directory import ClusterDirectory
+from curve_py.discovery.resolve import given_credential, given_key_file
 from curve_py.errors import (
     ConflictError,
     CurveTimeoutError,
@@ -39,6 +40,7 @@ from curve_py.errors import (
     error_of_kind,
 )
 from curve_py.files import write_durably
+from curve_py.local.borrowed_rights import SECRET_IDENTITY, check_may_direct, identity
 from curve_py.local.processes import EXPORTER_PROGRAM, Processes, console_script
 from curve_py.local.siblings import find_siblings, record_cluster_id
 from curve_py.proto import meta_pb2 as pb
@@ -147,6 +149,11 @@ def _access_at(address: str, given: NvmeAccess, is_nvme: bool) -> NvmeAccess:
     )
 
 
+def _own_identity() -> str:
+    given = given_credential()
+    return identity(given) if given else SECRET_IDENTITY
+
+
 class Exports:
     """The exporters of one cluster directory, and those that its siblings have started."""
 
@@ -207,7 +214,7 @@ class Exports:
         self.release(volume)
         request: dict[str, Any] = {"verb": "add", "volume": volume, "mode": mode}
         request |= {"steal": steal, "raw": raw, "migrate": migrate, "options": options}
-        request |= asdict(access)
+        request |= asdict(access) | {"key": _own_identity()}
         if nvme:
             address = NVME_PREFIX + address
         name = self.name_of(address)
@@ -226,6 +233,8 @@ class Exports:
                 if self._processes.pid(name) is None:
                     self._start(name, address, http_address)
             try:
+                if "key" not in self._call(name, {"verb": "list"}):  # 0.6.0 does not compare keys
+                    self._check_key(request["volume"])
                 answer = self._call(name, request)
             except UnavailableError:
                 if self._processes.pid(name) is not None:
@@ -242,6 +251,9 @@ class Exports:
 
         Returns them, and how many requests were cut off because they did not end.
         """
+        own = _own_identity()
+        if own != SECRET_IDENTITY and self._keys_serving(volume, address) - {own}:
+            self._check_key(volume)
         if not force:
             self._check_no_client(volume, address)
         removed: builtins.list[Export] = []
@@ -272,6 +284,22 @@ class Exports:
                 with contextlib.suppress(InvalidError):  # a process of 0.6.0 lacks the verb
                     return bool(place._call(name, request)["same"])
         return False
+
+    def _keys_serving(self, volume: str, address: str) -> set[str]:
+        """The identities of the keys with which the volume is exported; "" for an unknown one."""
+        keys = set()
+        for place, name in self._running_anywhere():
+            if not place.vhost_user_file(name).exists():
+                answer = place._call(name, {"verb": "list"})
+                exports = (Export(**each) for each in answer["exports"])
+                if any(each.volume == volume and address in ("", each.address) for each in exports):
+                    keys.add(answer.get("key", ""))
+        return keys
+
+    def _check_key(self, volume: str) -> None:
+        """For a request to a process that may have another key than the command."""
+        if _own_identity() != SECRET_IDENTITY:
+            check_may_direct(self._directory, volume)
 
     def _check_no_client(self, volume: str, address: str) -> None:
         """A client that has just hung up may still be counted, so this waits a little."""
@@ -373,6 +401,8 @@ class Exports:
         self.control_socket(name).unlink(missing_ok=True)
         command = [console_script(EXPORTER_PROGRAM)]
         command += ["--dir", str(self._directory.path), "--address", address]
+        if not address.startswith(VHOST_USER_PREFIX) and (key_file := given_key_file()):
+            command += ["--secret", str(key_file)]
         if http_address:
             command += ["--metrics", http_address]
         self._processes.start(name, command)

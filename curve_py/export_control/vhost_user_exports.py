@@ -19,6 +19,7 @@ from curve_py.client import AttachMode, Cluster
 from curve_py.client.core import attachment
 from curve_py.client.core.calls import run
 from curve_py.client.volumes import checks
+from curve_py.discovery.resolve import given_credential, given_key_file, is_in_file
 from curve_py.errors import ConflictError, CurveError, NotFoundError, UnavailableError
 from curve_py.export_control.export_socket import check_bindable, owner_ids, remove_dead_socket
 from curve_py.export_control.export_unit import ExportUnit, check_units_work
@@ -52,9 +53,10 @@ class VhostUserExports(Exports):
         owner_ids(wanted.owner)
         if persist:
             check_units_work()
-        secret = self._directory.secret_file
-        secret = secret.parent / secret.readlink() if secret.is_symlink() else secret
-        wanted = replace(wanted, secret_file=str(secret))
+        key_file = given_key_file()
+        secret_file = str(key_file or self._directory.secret_file)
+        has_own_key = key_file is not None and not self._directory.load().elsewhere
+        wanted = replace(wanted, secret_file=secret_file, has_own_key=has_own_key)
         place = next((each for each in self._places if each._file(wanted).exists()), self)
         record_cluster_id(self._directory)
         with Cluster.connect(self._directory.path) as cluster, place._processes.alone():
@@ -102,10 +104,12 @@ class VhostUserExports(Exports):
                 f"{known.socket} belongs to the {known.mode} export of volume '{known.volume}'.",
                 f"Use another socket, or run `{known.unexport_command}`.",
             )
+        self._check_key_for(known)
         if known.find_attachment(client) is None:
             raise known.loss()
         owner, metrics = wanted.owner or known.owner, wanted.metrics or known.metrics
-        record = replace(known, secret_file=wanted.secret_file, owner=owner, metrics=metrics)
+        record = replace(known, owner=owner, metrics=metrics)
+        record = replace(record, secret_file=wanted.secret_file, has_own_key=wanted.has_own_key)
         if record == known and (self._unit(known).is_installed or not persist):
             return self._run(known, persist, [])
         try:
@@ -146,6 +150,8 @@ class VhostUserExports(Exports):
         ]
         if not own:
             return super().remove(volume, address, force=force)
+        for _, record in own:
+            self._check_key_for(record)
         if not force:
             self._check_no_client(volume, address)
             for place, record in own:
@@ -159,6 +165,11 @@ class VhostUserExports(Exports):
             others, cut_off = super().remove(volume, address, force=force)
             return removed + others, cut_off
         return removed, 0
+
+    def _check_key_for(self, record: VhostUserRecord) -> None:
+        given = given_credential()
+        if given and not is_in_file(given, Path(record.secret_file)):
+            self._check_key(record.volume)
 
     def _check_unused(self, record: VhostUserRecord) -> None:
         name = self.name_of(record.address)

@@ -37,7 +37,8 @@ class VhostUserRecord:
     metrics: str = ""
     volume_id: int = 0
     holder: str = ""
-    secret_file: str = ""  # the directory's link follows the --secret of every later command
+    secret_file: str = ""
+    has_own_key: bool = False  # in a directory of `curve up`, whose secret applies otherwise
 
     @property
     def address(self) -> str:
@@ -60,7 +61,8 @@ class VhostUserRecord:
         """
         description, secret = directory.load(), Path(self.secret_file)
         if not description.elsewhere:
-            return Cluster.connect(directory.path)
+            own = secret if self.has_own_key else directory.secret_file
+            return Cluster.connect(directory.path, secret=own)
         addresses = [each.grpc_address for each in description.metaservers]
         with contextlib.suppress(ConfigError):
             host = read_client_settings(Layout())
@@ -93,7 +95,7 @@ class VhostUserRecord:
     def load(cls, file: Path) -> VhostUserRecord:
         """Raises ConfigError, OSError."""
         try:
-            stored = read_json(file)
+            stored = {"has_own_key": False} | read_json(file)
             return cls(**{each.name: stored[each.name] for each in fields(cls)})
         except (ValueError, KeyError, TypeError) as error:
             raise ConfigError(

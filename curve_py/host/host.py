@@ -14,6 +14,7 @@ from curve_py.chart import by_place
 from curve_py.client import Cluster
 from curve_py.discovery.client_settings import read_client_settings
 from curve_py.discovery.host_layout import Layout
+from curve_py.discovery.resolve import check_no_other_key
 from curve_py.errors import BusyError, CurveError, CurveTimeoutError, NotFoundError
 from curve_py.host.record import HostRecord
 from curve_py.host.services import Services, unit_name
@@ -96,6 +97,7 @@ def open_host(layout: Layout, note: Callable[[str], None], *, start: bool) -> It
     services = Services(layout, start=start)
     if not layout.record_file.exists():
         raise not_joined(layout)
+    check_no_other_key(layout.secret_file)
     services.check_host()
     with locked(layout):
         record, client = HostRecord.load(layout.record_file), read_client_settings(layout)

@@ -21,6 +21,7 @@ from curve_py.addresses import parse_address
 from curve_py.client import Cluster
 from curve_py.discovery.client_settings import read_client_settings
 from curve_py.discovery.host_layout import Layout
+from curve_py.discovery.resolve import check_no_other_key
 from curve_py.errors import ConflictError, CurveError, CurveTimeoutError, InvalidError
 from curve_py.files import write_durably
 from curve_py.host import network
@@ -60,6 +61,7 @@ def move_host(
         for old, new in earlier.items():  # the cluster may not have heard of these yet
             if old not in (*moves, *moves.values()):
                 moves[old] = moves.get(new, new)
+        check_no_other_key(client.secret_file)
         credential = Credential.load(client.secret_file)
         known = list(dict.fromkeys(with_hosts(each, moves) for each in client.metaservers))
         own = _own_addresses(layout, record)

@@ -17,8 +17,16 @@ import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
+from curve_py.access.credential import Credential
 from curve_py.client.agent import AgentClient
 from curve_py.discovery.directory import ClusterDirectory
+from curve_py.discovery.host_layout import Layout
+from curve_py.discovery.resolve import (
+    chosen_agent_socket,
+    given_credential,
+    given_key_file,
+    is_in_file,
+)
 from curve_py.errors import (
     ConflictError,
     CurveError,
@@ -27,11 +35,14 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
+from curve_py.files import write_durably
+from curve_py.local.borrowed_rights import SECRET_IDENTITY, check_may_direct, identity
 from curve_py.local.processes import AGENT, AGENT_SECONDS, STOP_SECONDS, Processes, console_script
 from curve_py.local.relocation import check_service_config
-from curve_py.local.siblings import find_siblings, record_cluster_id
+from curve_py.local.settings_files import read_settings, with_key
+from curve_py.local.siblings import find_host_agent, find_siblings, record_cluster_id
 from curve_py.service import memory
-from curve_py.user_files import expand_home
+from curve_py.user_files import expand_home, read_toml
 
 ENV_SOCKET = "CURVE_AGENT"
 START_SECONDS = 30.0
@@ -44,10 +55,13 @@ class LocalAgent:
     """The agent that the command talks to; `own`: the directory's, whatever CURVE_AGENT says."""
 
     def __init__(self, directory: ClusterDirectory, *, own: bool = False) -> None:
-        given = None if own else os.environ.get(ENV_SOCKET)
+        given = "" if own else os.environ.get(ENV_SOCKET, chosen_agent_socket())
         if not (own or given or LocalAgent(directory, own=True).is_running):
             # The agent of the same cluster may have been started with another list of metaservers.
-            directory = next(find_siblings(directory, _has_devices), directory)
+            if sibling := next(find_siblings(directory, _has_devices), None):
+                directory = sibling
+            elif may_make_devices():  # a host of the cluster gets no second agent
+                given = find_host_agent(directory)
         self._directory = directory
         self._processes = Processes(directory)
         self._foreign = bool(given)
@@ -89,6 +103,31 @@ class LocalAgent:
             )
         self.check_ours(words)
         return AgentClient(self.socket)
+
+    def check_key(self, volume: str) -> None:
+        """Comes before a request that attaches or detaches the volume. Raises CurveError if the
+        running agent would do for the command what the command's key may not.
+        """
+        given = given_credential()
+        if given is None or self._has_key(given):
+            return
+        with AgentClient(self.socket) as agent:
+            node_id = agent.list().node_id
+        check_may_direct(self._directory, volume, node_id)
+
+    def _has_key(self, given: Credential) -> bool:
+        """Whether the agent has no rights beyond this credential. It needs no metaserver."""
+        if identity(given) == SECRET_IDENTITY:
+            return True
+        config = self._directory.config_file(AGENT)
+        if self._foreign:
+            if self.socket.parent != Layout().agent_dir:
+                return False
+            config = Layout().settings_file(AGENT)
+        try:
+            return is_in_file(given, expand_home(read_toml(config)["secret_file"]))
+        except (CurveError, KeyError, TypeError):
+            return False
 
     def ensure(self, *words: str) -> AgentClient:
         """The same, started if there is none. Raises CurveError."""
@@ -197,6 +236,9 @@ class LocalAgent:
         """The command line for another user, who has neither our PATH nor our home."""
         sudo = ["sudo"] if user == "root" else ["sudo", "-u", user]
         place = ["--dir", str(self._directory.path)]
+        given = given_credential()
+        if given and given.path and words[0] not in ("up", "down"):
+            place += ["--secret", str(given.path)]
         if self._foreign:
             sudo.append(f"{ENV_SOCKET}={self.socket}")
         return shlex.join([*sudo, console_script("curve"), *words, *place])
@@ -225,13 +267,18 @@ class LocalAgent:
                 "Use a cluster in a directory with a shorter path for devices.",
             )
         config = self._directory.config_file(AGENT)
+        # The agent of `curve up` is one of the directory's services, and has their secret.
+        key_file = given_key_file() if description.elsewhere else None
         is_new = not config.exists()
         if not is_new:
             check_service_config(self._directory, AGENT)
+            if key_file:
+                text = with_key(config, read_settings(config), "secret_file", str(key_file))
+                write_durably(config, text)
         if is_new:
             addresses = [metaserver.grpc_address for metaserver in description.metaservers]
             config.write_text(
-                f"secret_file = {json.dumps(str(self._directory.secret_file))}\n"
+                f"secret_file = {json.dumps(str(key_file or self._directory.secret_file))}\n"
                 f"directory = {json.dumps(str(self.socket.parent))}\n"
                 f"metaservers = {json.dumps(addresses)}\n"
             )

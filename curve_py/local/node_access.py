@@ -8,6 +8,7 @@ Blocks.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
@@ -20,6 +21,7 @@ from curve_py.client.core.calls import run
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ForbiddenError, InvalidError, NotFoundError
 from curve_py.proto import agent_pb2 as pb
+from curve_py.records.volumes import PublicationInfo
 
 
 def attach_mode(name: str, read_only: bool, shared: bool) -> AttachMode:
@@ -29,6 +31,19 @@ def attach_mode(name: str, read_only: bool, shared: bool) -> AttachMode:
     if read_only or "@" in name:
         return AttachMode.READ_ONLY
     return AttachMode.SHARED if shared else AttachMode.EXCLUSIVE
+
+
+def _check_mode(
+    publications: Sequence[PublicationInfo], node_id: str, name: str, read_only: bool, shared: bool
+) -> None:
+    """The metaservers check this only for an agent that has the node's key itself."""
+    modes = {each.mode for each in publications if each.node_id == node_id}
+    mode = attach_mode(name, read_only, shared)
+    if modes and mode is not AttachMode.READ_ONLY and mode not in modes:
+        raise ForbiddenError(
+            f"Volume '{name}' is not published to the node {node_id} in the mode {mode}.",
+            "Attach it in the mode that `curve volume show` names, or use an admin's key.",
+        )
 
 
 def attach_device(
@@ -43,7 +58,7 @@ def attach_device(
     migrate: bool = False,
     **options: Any,
 ) -> pb.Device:
-    """As `AgentClient.attach`, with the rights of the directory's credential. Raises CurveError."""
+    """As `AgentClient.attach`, with the rights of the command's credential. Raises CurveError."""
     attach = partial(
         agent.attach,
         volume_name=volume_name,
@@ -57,8 +72,9 @@ def attach_device(
         held = cluster.credential.held()
         if isinstance(held, Key) and run(cluster.client, keys.own_key()).role == Role.NODE:
             # Only `steal` lets a person use the node's publication.
-            is_published = bool(cluster.volumes().get(volume_name).publications)
-            return attach(steal=steal or is_published, spares_others=not steal)
+            publications = cluster.volumes().get(volume_name).publications
+            _check_mode(publications, agent.list().node_id, volume_name, read_only, shared)
+            return attach(steal=steal or bool(publications), spares_others=not steal)
         try:
             return attach(steal=steal)
         except (NotFoundError, ForbiddenError):

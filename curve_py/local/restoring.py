@@ -10,6 +10,7 @@ import contextlib
 from collections.abc import Iterator
 
 from curve_py.discovery.directory import ClusterDirectory
+from curve_py.discovery.resolve import check_no_other_key
 from curve_py.errors import ConflictError, UnavailableError
 from curve_py.local.cluster import LocalCluster
 
@@ -29,6 +30,7 @@ def started_for_restore(directory: ClusterDirectory, cluster_id: str) -> Iterato
             f"{description.cluster_id}.",
             "Name a backup of this cluster. See: curve metadata list",
         )
+    check_no_other_key(directory.secret_file)
     cluster = LocalCluster(directory)
     with cluster.locked():
         names = [metaserver.name for metaserver in description.metaservers]

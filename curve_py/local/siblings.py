@@ -2,18 +2,20 @@
 
 A cluster that is named by its metaservers has one directory per list (elsewhere.py). Its exports
 and its node agent stay in the directory that started them, and must be found after the list has
-changed. Two directories are siblings if their secrets do not differ, and their lists share an
-address or lead to the same cluster id. May block (disk; the network only for disjoint lists).
+changed. Two directories are siblings if they lead to the same cluster id, whichever keys have used
+them. While an id is unknown, they are if their lists share an address. May block (disk, network).
 """
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 
-from curve_py.access.credential import Credential
+from curve_py.discovery.client_settings import read_client_settings
 from curve_py.discovery.directory import ClusterDirectory
+from curve_py.discovery.host_layout import Layout
+from curve_py.discovery.resolve import resolve
 from curve_py.errors import CurveError
 from curve_py.files import write_durably
 from curve_py.proto import meta_pb2 as pb
@@ -34,14 +36,27 @@ def find_siblings(
     for path in sorted(directory.path.parent.iterdir()):
         other = ClusterDirectory(path)
         theirs = _addresses(other)
-        if path == directory.path or not theirs or _secrets_differ(directory, other):
+        if path == directory.path or not theirs or not is_wanted(other):
             continue
-        if not is_wanted(other):
-            continue
-        if set(addresses) & set(theirs) or (
-            own_id() and own_id() == (_recorded_id(other) or _ask_id(other))
-        ):
+        their_id = _recorded_id(other) or _ask_id(other)
+        if their_id and own_id():
+            if their_id == own_id():
+                yield other
+        elif set(addresses) & set(theirs):
             yield other
+
+
+def find_host_agent(directory: ClusterDirectory) -> str:
+    """The socket of this host's agent, if the host has joined the directory's cluster; else ""."""
+    addresses = _addresses(directory)
+    with contextlib.suppress(CurveError):
+        if addresses and (host := read_client_settings(Layout())):
+            if set(addresses) & set(host.metaservers):
+                return host.agent_socket
+            own_id = _ask_id(directory)
+            if own_id and own_id == _ask_id(directory, host.metaservers):
+                return host.agent_socket
+    return ""
 
 
 def record_cluster_id(directory: ClusterDirectory) -> None:
@@ -60,16 +75,6 @@ def _addresses(directory: ClusterDirectory) -> list[str]:
     return [each.grpc_address for each in description.metaservers if description.elsewhere]
 
 
-def _secrets_differ(one: ClusterDirectory, other: ClusterDirectory) -> bool:
-    try:
-        return (
-            Credential.load(one.secret_file).fingerprint
-            != Credential.load(other.secret_file).fingerprint
-        )
-    except CurveError:  # The file that an old directory links to may have moved.
-        return False
-
-
 def _recorded_id(directory: ClusterDirectory) -> str:
     try:
         return (directory.path / _CLUSTER_ID_FILE).read_text().strip()
@@ -77,12 +82,13 @@ def _recorded_id(directory: ClusterDirectory) -> str:
         return ""
 
 
-def _ask_id(directory: ClusterDirectory) -> str:
-    """Asks each metaserver once, until one answers. Empty: none has."""
-    addresses = _addresses(directory)
+def _ask_id(directory: ClusterDirectory, others: Sequence[str] = ()) -> str:
+    """Asks each of its metaservers once, or else each of `others`. Empty: none has answered."""
+    if not (addresses := others or _addresses(directory)):
+        return ""
     with (
         contextlib.suppress(CurveError),
-        MetaClient(addresses, Credential.load(directory.secret_file)) as client,
+        MetaClient(addresses, resolve(directory.path, None, None)[1]) as client,
     ):
         for address in addresses:
             with contextlib.suppress(CurveError):

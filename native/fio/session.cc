@@ -96,9 +96,12 @@ struct curve_session {
 
 Outcome curve_session::attach(const curve_target& target) {
   const std::string cluster = target.cluster ? target.cluster : "";
-  if (!target.secret_file && cluster.empty())
+  // The order of curve_py/discovery/resolve.py, so that the map feed has the same credential.
+  const char* key_file = target.secret_file ? target.secret_file : std::getenv("CURVE_SECRET_FILE");
+  if (key_file && !*key_file) return Error{Code::kInvalid, "the name of the secret file is empty"};
+  if (!key_file && cluster.empty())
     return Error{Code::kInvalid, "the job needs cluster=DIR (or secret_file=)"};
-  auto loaded = read_secret(target.secret_file ? target.secret_file : cluster + "/secret");
+  auto loaded = read_secret(key_file ? key_file : cluster + "/secret");
   if (!loaded) return failure(loaded.error());
   secret = std::move(*loaded);
   if (target.map_file) {
@@ -114,8 +117,7 @@ Outcome curve_session::attach(const curve_target& target) {
                                                          : "curve",
                                       "internal", "map-feed", target.volume};
   if (!cluster.empty()) command.insert(command.end(), {"--cluster", cluster});
-  if (target.secret_file && secret.empty())
-    command.insert(command.end(), {"--secret", target.secret_file});
+  if (key_file) command.insert(command.end(), {"--secret", key_file});
   if (target.shared) command.push_back("--shared");
   if (Outcome started = feed.start(command); !started) return started;
   has_feed = true;

@@ -25,12 +25,11 @@ from harness.cluster import RunningCluster
 from harness.paths import BUILD
 from harness.wait import eventually
 
-from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CurveError, FencedError
 from curve_py.export_control.export_unit import refusal_of
 from curve_py.export_control.vhost_user_exports import VhostUserExports
 from curve_py.export_control.vhost_user_record import VhostUserRecord, record_file
-from curve_py.local.elsewhere import find_directory
+from curve_py.local.elsewhere import directory_for
 from curve_py.local.processes import console_script
 
 pytestmark = pytest.mark.skipif(not qemu_io.IS_AVAILABLE, reason="libblkio comes from Debian")
@@ -215,7 +214,8 @@ def test_an_export_without_its_key_refuses_the_guest_until_the_key_is_back(
     monkeypatch.setenv("XDG_STATE_HOME", str(folder))
     secret = folder / "key"
     cluster.curve("key", "create", "lost", "--role=admin", f"--output={secret}")
-    exports = VhostUserExports(ClusterDirectory(find_directory(None, client.metaservers, secret)))
+    monkeypatch.setenv("CURVE_SECRET_FILE", str(secret))
+    exports = VhostUserExports(directory_for(client.metaservers))
     own = wanted(folder / "a")
     end_exporter(exports, exports.start(own).export.pid, signal.SIGTERM)  # it has no guest
     secret.rename(folder / "away")
@@ -258,10 +258,11 @@ def test_a_snapshot_is_read_only_and_restarts_with_its_own_key(
     monkeypatch.setenv("XDG_STATE_HOME", str(folder))
     secret = folder / "key"
     cluster.curve("key", "create", "host", "--role=admin", f"--output={secret}")
-    directory = ClusterDirectory(find_directory(None, client.metaservers, secret))
+    monkeypatch.setenv("CURVE_SECRET_FILE", str(secret))
+    directory = directory_for(client.metaservers)
     exports, own = VhostUserExports(directory), VhostUserRecord("vm@s", f"{folder}/a", "read_only")
     end_exporter(exports, exports.start(own).export.pid)
-    directory.secret_file.unlink()  # the next command may link another key
+    monkeypatch.delenv("CURVE_SECRET_FILE")  # the record names the key
     command = [console_script("curve-exporter"), "--record", record_file(directory, own.address)]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as as_unit:
         try:
@@ -279,7 +280,7 @@ def test_a_snapshot_is_read_only_and_restarts_with_its_own_key(
                 pass
         finally:
             as_unit.terminate()
-    directory.secret_file.symlink_to(secret)
+    monkeypatch.setenv("CURVE_SECRET_FILE", str(secret))
     exports.remove("vm@s")
     client.snapshots().delete("vm@s")
     client.keys().revoke("host", forget=True)

@@ -16,6 +16,7 @@ from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
 from curve_py.discovery.host_layout import METASERVER_PORTS, Layout
+from curve_py.discovery.resolve import check_no_other_key
 from curve_py.durations import format_duration
 from curve_py.errors import InvalidError
 from curve_py.sizes import parse_size
@@ -72,6 +73,8 @@ def run(
         start=not no_start,
         stores_per_disk=stores_per_disk,
     )
+    if layout.secret_file.exists():  # a repeated `init` prints a join token
+        check_no_other_key(layout.secret_file)
     setup = Setup(layout, options, output.note)
     if restore:
         outcome = setup.init_for_restore(secret_file)

@@ -14,6 +14,7 @@ from curve_py.cli.output import Output
 from curve_py.client import Cluster
 from curve_py.discovery.client_settings import read_client_settings
 from curve_py.discovery.host_layout import Layout
+from curve_py.discovery.resolve import check_no_other_key
 from curve_py.durations import parse_duration
 from curve_py.errors import NotFoundError, UnsupportedError
 from curve_py.host.record import HostRecord
@@ -44,6 +45,7 @@ def run(
                 "On Kubernetes, `helm upgrade` restarts the services in turn.",
             ),
         )
+    check_no_other_key(layout.secret_file)
     services = Services(layout, start=True)
     services.check_host()
     if not services.uses_systemd:

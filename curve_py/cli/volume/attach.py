@@ -111,7 +111,9 @@ def run(
     options += [option for option, is_given in chosen.items() if is_given]
     options += ["--key-file", str(key_file)] if key_file else []
     options += ["--read-ahead", read_ahead] if read_ahead else []
-    with LocalAgent(directory).ensure("volume", "attach", name, *options) as agent:
+    local = LocalAgent(directory)
+    with local.ensure("volume", "attach", name, *options) as agent:
+        local.check_key(name)
         if not any(device.volume_name == name for device in agent.list().devices):
             check_attachable(directory, name)
 

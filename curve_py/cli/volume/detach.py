@@ -51,10 +51,13 @@ def run(
 
 def _detach(directory: ClusterDirectory, name: str, force: bool) -> None:
     local = LocalAgent(directory)
+    options = ["--force"] if force else []
+    if local.is_running:
+        local.check_ours(("volume", "detach", name, *options))
+        local.check_key(name)
     uuid = encryption.uuid_to_close(directory, name)
     found = not force and encryption.close(uuid, force=False)
     if local.is_running:
-        options = ["--force"] if force else []
         with local.client("volume", "detach", name, *options) as agent:
             found |= agent.detach(volume_name=name, force=force)
     if force:  # only now, because closing a mapping may wait for the device's I/O

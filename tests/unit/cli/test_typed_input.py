@@ -19,9 +19,10 @@ from csi_driver.settings import CsiSettings
 from curve_py.access.credential import Credential
 from curve_py.client import Cluster
 from curve_py.discovery.directory import ClusterDirectory
+from curve_py.discovery.resolve import choose
 from curve_py.errors import ConfigError, InvalidError
 from curve_py.export_control.exports import Export, Exports, parse_nbd_address
-from curve_py.local.elsewhere import find_directory
+from curve_py.local.elsewhere import directory_for
 from curve_py.local.processes import console_script
 from curve_py.service.config import load_settings
 from curve_py.service.incarnation import INCARNATION_FILE, Incarnation
@@ -94,11 +95,11 @@ def test_a_list_is_read_alike_everywhere(text, home, monkeypatch):
         found.append(load(kind, "--metaservers", "a:1", "--metaservers", text).metaservers)
     with Cluster.connect(metaservers=text, secret="~/secret") as cluster:
         found.append(list(cluster.metaservers))
-    by_flag = find_directory(None, [text], Path("~/secret"))
-    found.append([each.grpc_address for each in ClusterDirectory(by_flag).load().metaservers])
+    by_flag = choose(None, [text], Path("~/secret")).addresses
+    found.append([each.grpc_address for each in directory_for(by_flag).load().metaservers])
     monkeypatch.setenv("CURVE_METASERVERS", text)
     found.append(load(AgentSettings).metaservers)
-    assert find_directory(None, [], home / "secret") == by_flag
+    assert choose(None, None, home / "secret").addresses == by_flag
     assert found == [["a:1", "[::1]:2"]] * 12
 
 
@@ -252,14 +253,15 @@ def test_the_agent_imports_nothing_from_the_current_directory():
 
 
 def test_exports_of_another_cluster_are_not_taken_for_ours(home):
-    def exports(metaservers, secret="secret"):
-        return Exports(ClusterDirectory(find_directory(None, [metaservers], home / secret)))
+    def exports(metaservers, cluster_id="ours"):
+        directory = directory_for(choose(None, [metaservers], home / "secret").addresses)
+        (directory.path / "cluster-id").write_text(cluster_id)
+        return Exports(directory)
 
     first = exports("a:1,b:1")
     first.folder.mkdir()
     export = Export("v", "unix:/v", 1, "exclusive", "")
     first.record(first.name_of(export.address), [export])
-    create_secret(home / "other")
     assert exports("b:1,c:1").ended() == [export]
     assert exports("b:1,d:1", "other").ended() == []
     with pytest.raises(InvalidError, match="list of metaservers is empty"):
