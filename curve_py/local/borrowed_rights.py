@@ -10,7 +10,6 @@ from __future__ import annotations
 from curve_py.access.credential import Credential
 from curve_py.access.key import Key, Role
 from curve_py.client import Cluster
-from curve_py.client.access import keys
 from curve_py.client.core.calls import run
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ForbiddenError, NotFoundError
@@ -27,6 +26,8 @@ def check_may_direct(directory: ClusterDirectory, volume: str, node_id: str = ""
     """Raises CurveError unless the command's key may attach and detach the volume for anyone, or
     is a key of the node `node_id`.
     """
+    from curve_py.client.access import keys  # the commands that only list exports do without it
+
     with Cluster.connect(directory.path) as cluster:
         key = run(cluster.client, keys.own_key())
         if key.role == Role.NODE and key.subject == node_id:

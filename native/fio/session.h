@@ -18,7 +18,7 @@ struct curve_session;
 struct curve_target {
   const char* volume;
   const char* cluster;     /* the cluster's directory */
-  const char* secret_file; /* NULL: "secret" in the cluster's directory */
+  const char* secret_file; /* NULL: $CURVE_SECRET_FILE, or "secret" in the cluster's directory */
   const char* program;     /* NULL: $CURVE, or curve in PATH */
   const char* map_file;    /* not NULL: a volume map in a file, nobody attaches */
   int shared;              /* attach besides others */

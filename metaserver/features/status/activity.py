@@ -105,7 +105,8 @@ class ActivityMeter:
         if pool not in self._of_pool:
             own = {
                 store_id: pb.IoCounters(
-                    duration_ns=each.duration_ns, volumes=filter(is_own, each.volumes)
+                    duration_ns=each.duration_ns,
+                    volumes=[row for row in each.volumes if is_own(row)],
                 )
                 async for store_id, each in in_slices(self._counters.items())
             }
