@@ -1267,7 +1267,7 @@ class CopysetCheck(_message.Message):
     def __init__(self, copyset_id: _Optional[int] = ..., chunks: _Optional[int] = ..., replicas: _Optional[int] = ..., differences: _Optional[_Iterable[_Union[_common_pb2.ReplicaDifference, _Mapping]]] = ..., error: _Optional[str] = ...) -> None: ...
 
 class Attachment(_message.Message):
-    __slots__ = ("id", "volume_id", "epoch", "mode", "state", "holder", "attached_at_ms", "node_id", "host", "zone")
+    __slots__ = ("id", "volume_id", "epoch", "mode", "state", "holder", "attached_at_ms", "node_id", "host", "zone", "pid")
     ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -1278,6 +1278,7 @@ class Attachment(_message.Message):
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     HOST_FIELD_NUMBER: _ClassVar[int]
     ZONE_FIELD_NUMBER: _ClassVar[int]
+    PID_FIELD_NUMBER: _ClassVar[int]
     id: int
     volume_id: int
     epoch: int
@@ -1288,7 +1289,8 @@ class Attachment(_message.Message):
     node_id: str
     host: str
     zone: str
-    def __init__(self, id: _Optional[int] = ..., volume_id: _Optional[int] = ..., epoch: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., state: _Optional[_Union[AttachState, str]] = ..., holder: _Optional[str] = ..., attached_at_ms: _Optional[int] = ..., node_id: _Optional[str] = ..., host: _Optional[str] = ..., zone: _Optional[str] = ...) -> None: ...
+    pid: int
+    def __init__(self, id: _Optional[int] = ..., volume_id: _Optional[int] = ..., epoch: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., state: _Optional[_Union[AttachState, str]] = ..., holder: _Optional[str] = ..., attached_at_ms: _Optional[int] = ..., node_id: _Optional[str] = ..., host: _Optional[str] = ..., zone: _Optional[str] = ..., pid: _Optional[int] = ...) -> None: ...
 
 class Publication(_message.Message):
     __slots__ = ("node_id", "mode", "single_node", "published_at_ms", "host_nqn")
@@ -1757,7 +1759,7 @@ class VolumeConditions(_message.Message):
     def __init__(self, volumes: _Optional[_Iterable[_Union[VolumeCondition, _Mapping]]] = ...) -> None: ...
 
 class AttachVolumeRequest(_message.Message):
-    __slots__ = ("header", "name", "volume_id", "mode", "holder", "node_id", "published", "continues_attachment_id", "continues_epoch", "gateway", "gateway_generation", "migrate", "knows_exact_size", "host", "zone", "steal", "raw", "ended_attachment_ids", "follows_moves")
+    __slots__ = ("header", "name", "volume_id", "mode", "holder", "node_id", "published", "continues_attachment_id", "continues_epoch", "gateway", "gateway_generation", "migrate", "knows_exact_size", "host", "zone", "steal", "raw", "ended_attachment_ids", "follows_moves", "pid")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1777,6 +1779,7 @@ class AttachVolumeRequest(_message.Message):
     RAW_FIELD_NUMBER: _ClassVar[int]
     ENDED_ATTACHMENT_IDS_FIELD_NUMBER: _ClassVar[int]
     FOLLOWS_MOVES_FIELD_NUMBER: _ClassVar[int]
+    PID_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     volume_id: int
@@ -1796,7 +1799,8 @@ class AttachVolumeRequest(_message.Message):
     raw: bool
     ended_attachment_ids: _containers.RepeatedScalarFieldContainer[int]
     follows_moves: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., holder: _Optional[str] = ..., node_id: _Optional[str] = ..., published: _Optional[bool] = ..., continues_attachment_id: _Optional[int] = ..., continues_epoch: _Optional[int] = ..., gateway: _Optional[str] = ..., gateway_generation: _Optional[int] = ..., migrate: _Optional[bool] = ..., knows_exact_size: _Optional[bool] = ..., host: _Optional[str] = ..., zone: _Optional[str] = ..., steal: _Optional[bool] = ..., raw: _Optional[bool] = ..., ended_attachment_ids: _Optional[_Iterable[int]] = ..., follows_moves: _Optional[bool] = ...) -> None: ...
+    pid: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., holder: _Optional[str] = ..., node_id: _Optional[str] = ..., published: _Optional[bool] = ..., continues_attachment_id: _Optional[int] = ..., continues_epoch: _Optional[int] = ..., gateway: _Optional[str] = ..., gateway_generation: _Optional[int] = ..., migrate: _Optional[bool] = ..., knows_exact_size: _Optional[bool] = ..., host: _Optional[str] = ..., zone: _Optional[str] = ..., steal: _Optional[bool] = ..., raw: _Optional[bool] = ..., ended_attachment_ids: _Optional[_Iterable[int]] = ..., follows_moves: _Optional[bool] = ..., pid: _Optional[int] = ...) -> None: ...
 
 class AttachVolumeResponse(_message.Message):
     __slots__ = ("attachment", "map", "fenced", "sector_bytes")

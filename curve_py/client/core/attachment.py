@@ -111,6 +111,7 @@ def attach_request(
         node_id=node_id,
         host=place.host,
         zone=place.zone,
+        pid=os.getpid() if holder and pid_of(holder) is None and not node_id else 0,
     )
 
 
@@ -143,8 +144,8 @@ def _ended_predecessors(request: pb.AttachVolumeRequest) -> Operation[list[int]]
     A restarted container often has the pid of its predecessor. The metaservers tell that case from
     a second attach of this very process, because they see which attachments are in use.
     """
-    own_pid = pid_of(request.holder)
-    if own_pid is None or request.node_id or request.migrate:
+    own_pid = request.pid or pid_of(request.holder)
+    if not own_pid or request.node_id or request.migrate:
         return []
     try:
         volume: pb.Volume = yield Rpc("GetVolume", pb.GetVolumeRequest(name=request.name))
@@ -155,7 +156,7 @@ def _ended_predecessors(request: pb.AttachVolumeRequest) -> Operation[list[int]]
         for each in volume.attachments
         if each.host == request.host
         and is_same_program(each.holder, request.holder)
-        and (pid := pid_of(each.holder))
+        and (pid := each.pid or pid_of(each.holder))
         and (pid == own_pid or not is_running_since(pid, each.attached_at_ms + CLOCK_SKEW_MS))
     ]
 

@@ -50,6 +50,7 @@ class Attachment:
     knows_exact_size: bool = False  # its client has version 0.4.0 or later
     host: str = ""  # where its client runs; empty if that is unknown
     zone: str = ""
+    pid: int = 0  # of its client on that host, if the holder does not state it
 
     @property
     def is_of_exporter(self) -> bool:

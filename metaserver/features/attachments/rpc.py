@@ -37,6 +37,7 @@ from metaserver.api.rpc import (
 )
 from metaserver.domain import key_scope, mirrors
 from metaserver.domain.key_scope import check_writer, forbid, holds
+from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME, VOLUME_ID
 from metaserver.features.access.records import KeyRecord
@@ -185,7 +186,8 @@ class AttachmentCalls(Calls):
         )
         _check_place(request)
         host, zone = place_of(self._state, request)
-        command = replace(command, host=host, zone=zone)
+        pid = request.pid if self._state.log_version >= LOG_0_7 else 0
+        command = replace(command, host=host, zone=zone, pid=pid)
         if command.migrate and (command.mode is not AttachMode.EXCLUSIVE or command.gateway):
             raise InvalidError("Only an exclusive attachment can migrate.")
         has_other_rule = command.migrate or command.continues or command.gateway or command.node_id

@@ -3,7 +3,8 @@
 A client keeps a watch on the map of each of its volumes, and opens a broken one again within two
 seconds. A missing watch alone proves no death, because the process may be stopped or cut off from
 the metaservers. An attach therefore replaces an attachment only if it also is of the same program
-and key, and if either the caller has chosen that holder as its name, or has seen the process gone.
+and key, and if the caller has seen the process gone. A caller that has chosen the holder as its
+name is spared that where it cannot see the process, as on another host.
 Thread: the asyncio loop.
 """
 
@@ -66,7 +67,10 @@ async def end_predecessors(
     key_name = key.name if (key := acting_key.get()) else ""
     for each in earlier:
         is_own = is_same_program(each.holder, command.holder) and each.key == key_name
-        if each.node_id or not is_own or not (is_name or each.attachment_id in ended_ids):
+        if each.node_id or not is_own:
+            return
+        caller_can_see_it = not is_name or (each.pid and command.pid and each.host == command.host)
+        if caller_can_see_it and each.attachment_id not in ended_ids:
             return
     if await find_user(meta, earlier):
         return

@@ -24,7 +24,7 @@ from metaserver.domain.fencing import (
     without_attachments,
 )
 from metaserver.domain.key_scope import ANOTHER_KEY, forbid, granted_modes, holds, named_attachment
-from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_4, LOG_0_6, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_4, LOG_0_6, LOG_0_7, since
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.state import MetaState, Remembered
 from metaserver.domain.touches import VOLUME, VOLUME_ID
@@ -103,6 +103,7 @@ def _needs(task: Transfer, volume: Volume) -> bool:
 # --- Commands -------------------------------------------------------------------------------------
 
 
+@since(LOG_0_7, "pid")
 @since(LOG_0_6, "predates_moves")
 @since(LOG_0_4, "knows_exact_size", "host", "zone")
 @since(LOG_0_3, "migrate")
@@ -130,6 +131,7 @@ class AttachVolume(Command[Attached]):
     host: str = ""
     zone: str = ""
     predates_moves: bool = False  # its client would compare snapshots by their plain ids
+    pid: int = 0
 
     def signed_by(self, key_name: str) -> Self:
         return replace(self, key=key_name)
@@ -207,6 +209,7 @@ def attach_volume(state: MetaState, command: AttachVolume) -> Attached:
         knows_exact_size=command.knows_exact_size,
         host=command.host,
         zone=command.zone,
+        pid=command.pid,
     )
     state.counters.next_attachment_id += 1
     state.put_volume(

@@ -51,6 +51,15 @@ async def test_a_request_without_a_word_takes_nothing(cluster):
     assert await holders(cluster) == ["second"]
 
 
+async def test_a_name_takes_nothing_from_a_silent_process_that_its_host_still_has(cluster):
+    await create(cluster)
+    frozen = await attach(cluster, "app", host="a", pid=7)
+    with pytest.raises(ConflictError):
+        await attach(cluster, "app", host="a", pid=8, steal=False)
+    await attach(cluster, "app", host="a", pid=8, steal=False, ended_attachment_ids=[frozen.id])
+    assert (await attach(cluster, "app", host="b", pid=9, steal=False)).pid == 9
+
+
 async def test_a_name_replaces_its_own_attachment_but_no_running_one(cluster):
     await create(cluster)
     async with in_use(cluster, await attach(cluster, "app", host="a")):
