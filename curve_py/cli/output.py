@@ -125,9 +125,16 @@ class Output:
         """A note that is printed with --json too."""
         print(printable(sentence), file=sys.stderr, flush=True)
 
+    def asks(self, *, yes: bool) -> bool:
+        """Only a person at a terminal gets a question."""
+        is_terminal = bool(sys.stdin and sys.stdin.isatty() and sys.stdout.isatty())
+        return is_terminal and not (yes or self.as_json)
+
     def confirm(self, question: str, *, yes: bool) -> None:
-        """Asks only a person at a terminal. Raises InvalidError unless the answer is yes."""
-        if yes or self.as_json or not (sys.stdin and sys.stdin.isatty() and sys.stdout.isatty()):
+        """Raises InvalidError unless the answer is yes. The change that follows must name its
+        object by id, or assume what the question has stated (service/premises.py).
+        """
+        if not self.asks(yes=yes):
             return
         print(f"{printable(question)} [y/N] ", end="", flush=True)
         if sys.stdin.readline().strip().lower() not in ("y", "yes"):

@@ -128,9 +128,15 @@ def remove_metaserver(cluster: Cluster, node_id: str) -> None:
 
 
 def remove_host(
-    cluster: Cluster, name: str, consent: Consent, note: Callable[[str], None]
+    cluster: Cluster,
+    name: str,
+    consent: Consent,
+    note: Callable[[str], None],
+    confirm: Callable[[], None] = lambda: None,
 ) -> RemovedHost:
-    """`name` is the host's name or its IP address. Raises CurveError."""
+    """`name` is the host's name or its IP address. `confirm` is called once the host's servers are
+    known, so that a server that takes the name later stays. Raises CurveError.
+    """
     stores, metaservers = _servers_of(cluster, name)
     nodes = _names_of(cluster, name, stores)
     in_use = retiring_uses.uses_of(cluster, nodes)
@@ -154,6 +160,7 @@ def remove_host(
                 down and f" A host without disks may be known only by that. These are down: {down}."
             ),
         )
+    confirm()
     has_gateway = any(Role.GATEWAY in roles for roles in services.values())
     if not consent.lost:
         retiring_uses.check_unused(name, in_use, has_gateway=has_gateway)

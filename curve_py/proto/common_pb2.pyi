@@ -94,16 +94,35 @@ class ErrorDetail(_message.Message):
     def __init__(self, code: _Optional[_Union[ErrorCode, str]] = ..., message: _Optional[str] = ..., remedy: _Optional[str] = ..., leader_address: _Optional[str] = ..., retry_after_ms: _Optional[int] = ...) -> None: ...
 
 class RequestHeader(_message.Message):
-    __slots__ = ("protocol_version", "request_id", "for_key", "instance")
+    __slots__ = ("protocol_version", "request_id", "for_key", "instance", "premises")
     PROTOCOL_VERSION_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     FOR_KEY_FIELD_NUMBER: _ClassVar[int]
     INSTANCE_FIELD_NUMBER: _ClassVar[int]
+    PREMISES_FIELD_NUMBER: _ClassVar[int]
     protocol_version: int
     request_id: bytes
     for_key: str
     instance: ServiceInstance
-    def __init__(self, protocol_version: _Optional[int] = ..., request_id: _Optional[bytes] = ..., for_key: _Optional[str] = ..., instance: _Optional[_Union[ServiceInstance, _Mapping]] = ...) -> None: ...
+    premises: _containers.RepeatedCompositeFieldContainer[Premise]
+    def __init__(self, protocol_version: _Optional[int] = ..., request_id: _Optional[bytes] = ..., for_key: _Optional[str] = ..., instance: _Optional[_Union[ServiceInstance, _Mapping]] = ..., premises: _Optional[_Iterable[_Union[Premise, _Mapping]]] = ...) -> None: ...
+
+class Premise(_message.Message):
+    __slots__ = ("kind", "name", "facts")
+    class FactsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    FACTS_FIELD_NUMBER: _ClassVar[int]
+    kind: str
+    name: str
+    facts: _containers.ScalarMap[str, str]
+    def __init__(self, kind: _Optional[str] = ..., name: _Optional[str] = ..., facts: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class ServiceInstance(_message.Message):
     __slots__ = ("service", "name", "agent_id", "boot_id", "place", "standing", "process_id", "hostname", "pid", "crash_count", "exit_error", "log_version")

@@ -54,6 +54,7 @@ from curve_py.service.channel import AsyncSignedChannel, SignedChannel
 from curve_py.service.connection_options import Options
 from curve_py.service.forks import check_not_forked
 from curve_py.service.known_metaservers import KnownMetaservers, known_metaservers
+from curve_py.service.premises import assumed
 from curve_py.service.rpc_errors import from_rpc_error, is_answer
 from curve_py.types import PROTOCOL_VERSION, new_uuid
 
@@ -219,6 +220,8 @@ def _with_header(request: Any) -> Any:
     request.header.protocol_version = PROTOCOL_VERSION
     if not request.header.request_id:
         request.header.request_id = new_uuid()
+    if not request.header.premises:
+        request.header.premises.extend(assumed.get())
     return request
 
 

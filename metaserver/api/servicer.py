@@ -22,6 +22,7 @@ from metaserver.domain.results import RefusedError
 from metaserver.service.acting_key import acting_key, own_request_id
 from metaserver.service.cluster_version import check_program
 from metaserver.service.metaserver import error_of
+from metaserver.service.premises import guarded_by
 from metaserver.service.replicator import Replicator
 
 Handler = Callable[[Any, Any], Awaitable[Any]]
@@ -54,7 +55,8 @@ class Servicer:
                         error.remedy = remedy_for(key.role, key.pool, error.remedy)
                     raise
             try:
-                return await handler(request, context)
+                with guarded_by(request.header):
+                    return await handler(request, context)
             except RefusedError as refused:
                 raise error_of(refused.refusal) from None
 
@@ -67,7 +69,8 @@ class Servicer:
         before = acting_key.set(key)
         try:
             request.header.request_id = own_request_id(request.header.request_id)
-            answer = await handler(request, context)
+            with guarded_by(request.header):
+                answer = await handler(request, context)
         finally:
             acting_key.reset(before)
         # The handler has waited. A guessed attachment may exist by now, or the key may be revoked.

@@ -4,7 +4,8 @@ Owns: the MetaState, the tickets that wait, whether this node serves as leader, 
 Invariants: a change is answered only after it is committed and applied here (R16); a node serves as
 leader only once everything committed before its term is applied; a proposal of unknown fate is
 answered NOT_LEADER, and its retry is recognised by its request id; a leader that awaits a restore
-serves nothing and runs no duty; no command enters the log that a metaserver cannot read.
+serves nothing and runs no duty; no command enters the log that a metaserver cannot read; a command
+with premises is applied to the very state in which they were checked.
 The loop is never held longer than a slice. Thread: the asyncio loop.
 """
 
@@ -57,13 +58,14 @@ from metaserver.domain.ports import (
     Stopped,
 )
 from metaserver.domain.progress import is_behind
-from metaserver.domain.results import Postponed, Reason, Refusal
+from metaserver.domain.results import Postponed, Reason, Refusal, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.state_file import Capture, Restorer
 from metaserver.features.events.records import Event
 from metaserver.service import heap
 from metaserver.service.acting_key import with_key
 from metaserver.service.event_origin import classified, with_event
+from metaserver.service.premises import Check, checks_of
 from metaserver.service.watches import Watches
 
 _log = logging.getLogger(__name__)
@@ -115,6 +117,9 @@ class Replicator:
         self._leader_term = 0  # term in which this node leads, 0: it does not
         self._serving = False
         self._proposals: dict[int, asyncio.Future[object]] = {}
+        self._turn = asyncio.Lock()  # to propose
+        self._unapplied: set[int] = set()  # tickets, also those whose callers have given up
+        self._all_applied = asyncio.Event()
         self._reads: dict[int, asyncio.Future[None]] = {}
         self._events = NativeEvents(node.fileno)
         self._started = False
@@ -228,7 +233,8 @@ class Replicator:
             # This changes nothing: the command is answered from memory.
             result = machine.execute(self.state, command)
         else:
-            result = await self._propose(with_key(command, with_event(self.state, command, reason)))
+            entry = with_key(command, with_event(self.state, command, reason))
+            result = await self._propose(entry, command.request_id)
         if isinstance(result, Refusal) and result.reason is Reason.FORBIDDEN:
             raise ForbiddenError(result.message, result.remedy)
         return cast("Outcome | Refusal | Postponed", result)
@@ -238,19 +244,30 @@ class Replicator:
         self.require_leader()
         await self._propose(Recorded(classified(self.state, event)))
 
-    async def _propose(self, command: Entry) -> object:
+    async def _propose(self, command: Entry, request_id: bytes = b"") -> object:
         data = encode_command(command)
         if len(data) > COMMAND_BYTES_MAX:
             raise InvalidError(f"The request is too large: {len(data)} bytes as a command.")
-        try:
-            ticket = self._node.propose(data)
-        except QueueFullError:
-            raise BusyError("The metaserver's queue is full.", "Try again.") from None
+        ticket, term = 0, self._leader_term
         future: asyncio.Future[object] = asyncio.get_running_loop().create_future()
-        self._proposals[ticket] = future
         try:
             async with asyncio.timeout(SUBMIT_SECONDS):
+                if checks := checks_of(request_id):
+                    await self._read_index()  # a deposed leader must not judge by its old state
+                async with self._turn:
+                    while checks and self._unapplied:
+                        self._all_applied.clear()
+                        await self._all_applied.wait()
+                    if self._leader_term != term:
+                        raise NotLeaderError("The leader changed meanwhile.")
+                    if refusal := self._judge(request_id, checks):
+                        return refusal
+                    ticket = self._node.propose(data)
+                    self._unapplied.add(ticket)
+                    self._proposals[ticket] = future
                 return await future
+        except QueueFullError:
+            raise BusyError("The metaserver's queue is full.", "Try again.") from None
         except TimeoutError:
             raise CurveTimeoutError(
                 "No majority of the metaservers confirmed the change in time.",
@@ -258,6 +275,20 @@ class Replicator:
             ) from None
         finally:
             self._proposals.pop(ticket, None)
+
+    def _judge(self, request_id: bytes, checks: Sequence[Check]) -> Refusal | None:
+        """A repeated request passes, because its first try may itself have ended the premises."""
+        try:
+            for check in () if request_id in self.state.remembered else checks:
+                check(self.state)
+        except RefusedError as refused:
+            return refused.refusal
+        return None
+
+    def _note_ended(self, *tickets: int) -> None:
+        self._unapplied.difference_update(tickets)
+        if not self._unapplied:
+            self._all_applied.set()
 
     async def read_barrier(self) -> MetaState:
         """The state, at least as new as anything answered before this call. Raises CurveError."""
@@ -319,6 +350,7 @@ class Replicator:
             case Committed():
                 self._apply(event)
             case ProposalFailed(ticket=ticket, reason=reason):
+                self._note_ended(ticket)
                 future = self._proposals.pop(ticket, None)
                 log_is_full = reason == "not_leader" and self._serving and self.snapshot_failure
                 if log_is_full and not self.hand_over(f"the log is full: {self.snapshot_failure}"):
@@ -360,6 +392,7 @@ class Replicator:
                     _INSTALL_NEWER,
                 ) from None
         self.applied_index, self.applied_term = entry.index, entry.term
+        self._note_ended(entry.ticket)
         if self._serving and (event := self.state.events.last) and event is not last_event:
             _log.info("event", extra={key: value for key, value in asdict(event).items() if value})
         future = self._proposals.pop(entry.ticket, None) if entry.ticket else None
@@ -436,6 +469,7 @@ class Replicator:
         for read in self._reads.values():
             self._fail(read)
         self._proposals.clear()
+        self._note_ended(*self._unapplied)
         self._reads.clear()
         leading, self._leading = self._leading, None
         if leading is not None:

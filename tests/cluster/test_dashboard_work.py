@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import time
+from functools import partial
 
 import pytest
 from harness.claims import claim_labels
@@ -203,8 +204,13 @@ def test_no_form_takes_protection_away_unasked(page, cluster, tmp_path):
         send(page, {"Snapshots to keep": "1"})  # the consent was for another number
         expect(page.get_by_label("Accept the loss")).not_to_be_checked()
         assert keep_of() == 9
-        page.get_by_label("Accept the loss").check()
-        send(page, {})
+        for _ in range(3):  # a further snapshot makes it another loss
+            page.get_by_label("Accept the loss").check()
+            with page.expect_response(lambda each: each.request.method != "GET") as answer:
+                send(page, {})
+            if answer.value.ok:
+                break
+            expect(page.get_by_label("Accept the loss")).not_to_be_checked()
         expect(page.locator("dialog")).to_have_count(0)
         assert keep_of() == 1
 
@@ -221,6 +227,84 @@ def test_no_form_takes_protection_away_unasked(page, cluster, tmp_path):
     assert root.policies().get("often").backup
     root.policies().delete("often")
     root.snapshots().unschedule("kept", ["10s", "1d"])
+
+
+def test_a_dialog_acts_only_while_what_it_has_said_is_true(page, cluster, tmp_path):
+    root, dialog = cluster.root, page.get_by_role("dialog")
+    root.create_pool("promised", copyset_count=1, trash_time="1d")
+    volume_id = root.volumes().create("told", MIB, pool="promised").volume_id
+
+    def refused(action, statement, change, reason, *typed):
+        button(page, action).click()
+        expect(dialog).to_contain_text(statement)
+        change()
+        if typed:
+            submit(page, *typed)
+        else:
+            send(page, {})
+        expect(refusal(page)).to_contain_text(reason)
+        expect(dialog).to_contain_text(statement)
+        button(dialog, "Cancel").click()
+
+    def trash_time(text):
+        return lambda: root.update_pool("promised", trash_time=text)
+
+    def move():
+        root.volumes().move("told", "default")
+        eventually(lambda: root.volumes().get("told").pool == "default")
+
+    def use_again():
+        root.trash().restore(volume_id)
+        root.volumes().delete("told")
+
+    follow(page, "Volumes")
+    page.get_by_label("Select told").check()
+    refused("Delete", "trash for 1d", trash_time("none"), "another trash time", "told")
+    follow(page, "told")
+    snapshot = partial(root.snapshots().create, "told@1")
+    refused("Delete", "deletes the volume's data", snapshot, "number of snapshots", "told")
+    trash_time("1d")()
+    root.volumes().delete("told")
+    follow(page, "Trash")
+    refused("Purge told", "stays in 1 snapshot", use_again, "deleted again", "told")
+    root.trash().restore(volume_id)
+    root.snapshots().delete("told@1")
+    open_volume(page, "told")
+    refused("Delete", "trash for 1d", move, "another trash time", "told")
+
+    root.snapshots().schedule("told", "1d", 5, backup_to=tmp_path.as_uri())
+    button(page, "Change 1d").click()
+    send(page, {"Repository": "None: only snapshots"})
+    expect(refusal(page)).to_contain_text("will no longer back up 'told'")
+    button(dialog, "Close").click()
+    unschedule = partial(root.snapshots().unschedule, "told", ["1d"])
+    refused("Change 1d", "Backups to keep", unschedule, "ended backups meanwhile")
+
+    root.volumes().create("told-1", MIB, labels={"plan": "told"})
+    root.policies().create("told", labels="plan=told", every="1d")
+
+    def add():
+        root.volumes().create("told-2", MIB, labels={"plan": "told"})
+        eventually(lambda: root.policies().get("told").volume_count == 2)
+
+    follow(page, "Protection")
+    refused("Pause told", "protecting 1 volume", add, "another number of volumes")
+    button(page, "Change told").click()
+    send(page, {"Labels": "plan=tlod"})
+    expect(refusal(page)).to_contain_text("will no longer protect 2 volumes")
+    root.volumes().create("told-3", MIB, labels={"plan": "told"})
+    page.get_by_label("Accept the loss").check()
+    send(page, {})
+    expect(refusal(page)).to_contain_text("will no longer protect 3 volumes")
+    page.get_by_label("Accept the loss").check()
+    send(page, {})
+    expect(dialog).to_have_count(0)
+    assert root.policies().get("told").volume_count == 0
+
+    root.policies().delete("told")
+    for name in ("told", "told-1", "told-2", "told-3"):
+        root.volumes().delete(name)
+    root.delete_pool("promised")
 
 
 def test_no_form_acts_on_another_volume_that_has_taken_the_name(page, cluster, tmp_path):

@@ -5,6 +5,7 @@ import os
 import pty
 import re
 import sys
+from types import SimpleNamespace
 
 import pytest
 from harness.claims import claim_labels
@@ -13,6 +14,7 @@ from harness.wait import eventually
 
 from curve_py.access.key import Role
 from curve_py.access.remedies import can_run
+from curve_py.backup.catalog import BackupCatalog
 from curve_py.cli.main import main
 from curve_py.proto.share_pb2 import CreateShareRequest
 
@@ -159,6 +161,96 @@ def test_a_deletion_names_the_claim_and_asks_on_a_terminal(cluster, curve, on_te
     assert "claim shop/db" in curve(f"{delete} answered", 1)
     assert "[y/N]" in curve(f"{delete} answered")
     assert "[y/N]" not in curve(f"{delete} confirmed --yes")
+
+
+@pytest.fixture
+def meanwhile(curve, on_terminal, monkeypatch):
+    """Runs a command line, makes a change while its question is open, and then answers yes."""
+
+    def run(line, change, code=1):
+        def answer():
+            change()
+            return "y\n"
+
+        on_terminal()
+        monkeypatch.setattr(sys, "stdin", SimpleNamespace(isatty=lambda: True, readline=answer))
+        printed = curve(line, code)
+        assert "[y/N]" in printed
+        return printed
+
+    return run
+
+
+def test_an_answer_counts_only_for_the_snapshot_and_backup_in_question(
+    cluster, meanwhile, tmp_path
+):
+    root, url = cluster.root, tmp_path.as_uri()
+    root.volumes().create("raced", MIB)
+    root.snapshots().create("raced@1")
+
+    def retake():
+        root.snapshots().delete("raced@1")
+        root.snapshots().create("raced@1")
+
+    for verb in ("delete", "rollback"):
+        assert "Another snapshot has taken" in meanwhile(f"snapshot {verb} raced@1", retake)
+
+    def back_up():
+        root.transfers().wait(root.backups().create("raced@1", url).task_id)
+
+    def replace_backup():
+        BackupCatalog(url).delete("raced@1")
+        retake()
+        back_up()
+
+    back_up()
+    assert "no backup" in meanwhile(f"backup delete raced@1 --from {url}", replace_backup)
+    assert "is deleted" in meanwhile(f"backup delete raced@1 --from {url}", lambda: None, 0)
+
+
+def test_an_answer_counts_only_for_the_volume_and_the_trash_in_question(cluster, meanwhile):
+    root, volumes = cluster.root, cluster.root.volumes()
+    root.create_pool("fickle", copyset_count=1, trash_time="1d")
+
+    def create():
+        return volumes.create("held", MIB, pool="fickle", labels=claim_labels("held", "shop/db"))
+
+    def replace():
+        volumes.delete("held", skip_trash=True)
+        create()
+
+    create()
+    assert "Another volume has taken" in meanwhile("volume delete held", replace)
+    said = meanwhile("volume delete held", lambda: root.update_pool("fickle", trash_time="1h"))
+    assert "stays in the trash for 1d" in said
+    assert "another trash time" in said
+    volume_id = volumes.get("held").volume_id
+    meanwhile("volume delete held", lambda: None, 0)
+
+    def use_again():
+        root.trash().restore(volume_id)
+        volumes.delete("held")
+
+    assert "restored and deleted again" in meanwhile("trash purge held", use_again)
+    assert "1 volume is deleted" in meanwhile("trash purge held", lambda: None, 0)
+
+
+def test_a_policy_asks_before_protection_ends(cluster, curve, meanwhile):
+    root, mistype = cluster.root, "policy update gold --label tier=glod"
+
+    def add(name):
+        root.volumes().create(name, MIB, labels={"tier": "gold"})
+
+    add("gold-1")
+    root.policies().create("gold", labels="tier=gold", every="1d")
+    assert "will no longer protect 1 volume" in curve(mistype)  # a script is only warned
+    assert "Warning" not in curve("policy update gold --label tier=gold")
+    assert "The loss has changed" in meanwhile(mistype, lambda: add("gold-2"))
+    assert "replaced meanwhile" in meanwhile(mistype, lambda: root.policies().put("gold", keep=9))
+    assert root.policies().get("gold").volume_count == 2
+    meanwhile(mistype, lambda: None, 0)
+    assert root.policies().get("gold").volume_count == 0
+    root.policies().delete("gold")
 
 
 def test_copies_of_an_encrypted_volume_keep_its_label(cluster, curve, tmp_path):

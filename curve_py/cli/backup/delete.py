@@ -18,6 +18,7 @@ from curve_py.cli.backup.options import (
 from curve_py.cli.options import AnyDirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.verb import NamesArgument, for_each
+from curve_py.errors import NotFoundError
 from curve_py.sizes import format_size
 
 
@@ -33,19 +34,24 @@ def run(
 ) -> None:
     """Delete a backup. The other backups stay whole. A URL needs no cluster."""
     url = repository_url(url, dir)
-    output, doomed = Output(json), names
-    if repeat.if_needed():
+    output = Output(json)
+    exact_names: dict[str, str] = {}  # another backup may take a name while the question is open
+    if output.asks(yes=yes):
         with reachable_cluster(dir) as cluster:
             catalog = BackupCatalog(url, cluster)
-            doomed = [name for name in names if repeat.present(partial(catalog.get, name))]
-    output.confirm(f"Delete {', '.join(doomed)} for good?", yes=yes or not doomed)
+            for name in names:
+                for found in repeat.present(partial(catalog.get, name)):
+                    exact_names[name] = f"{found.name.partition('@')[0]}@{found.backup_id}"
+        output.confirm(f"Delete {', '.join(exact_names)} for good?", yes=not exact_names)
 
     def delete(name: str) -> None:
         with reachable_cluster(dir) as cluster:
             catalog = BackupCatalog(url, cluster)
             gone = {"deleted": name, "deleted_bytes": 0, "keeps_versions": False}
             with repeat.unless_gone(output, gone):
-                deleted_bytes = catalog.delete(name, force=force)
+                if output.asks(yes=yes) and name not in exact_names:
+                    raise NotFoundError(f"There is no backup '{name}' in {url}.")
+                deleted_bytes = catalog.delete(exact_names.get(name, name), force=force)
                 output.result(
                     {
                         "deleted": name,

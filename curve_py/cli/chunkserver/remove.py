@@ -11,8 +11,9 @@ import typer
 from curve_py.cli.chunkserver.find import HELP, find_chunkserver
 from curve_py.cli.chunkserver.names import Names
 from curve_py.cli.copyset.losses import note_loss
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
+from curve_py.cli.questions import giving_up
 from curve_py.client import Cluster, Loss
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.local.cluster import LocalCluster
@@ -31,6 +32,7 @@ def run(
     ] = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
+    yes: YesOption = False,
 ) -> None:
     """Remove an empty chunkserver for good; one of this machine's cluster is stopped."""
     output = Output(json)
@@ -38,6 +40,7 @@ def run(
     names = Names(directory)
     with Cluster.connect(directory.path) as cluster:
         found = find_chunkserver(cluster, directory, chunkserver)
+        output.confirm(giving_up(f"chunkserver {chunkserver}"), yes=yes or not lost)
         loss = cluster.assess_loss(store_ids=[found.store_id]) if accept_loss else Loss(0)
         note_loss(output, loss)
         removed = cluster.remove_chunkserver(found.store_id, lost=lost, accept_loss=accept_loss)

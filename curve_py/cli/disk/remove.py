@@ -7,8 +7,9 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.cluster import host_options as shared
-from curve_py.cli.options import AcceptRiskOption, JsonOption
+from curve_py.cli.options import AcceptRiskOption, JsonOption, YesOption
 from curve_py.cli.output import Output
+from curve_py.cli.questions import giving_up
 from curve_py.discovery.host_layout import Layout
 
 
@@ -19,6 +20,7 @@ def run(
     no_start: shared.NoStartOption = False,
     root: shared.RootOption = None,
     json: JsonOption = False,
+    yes: YesOption = False,
 ) -> None:
     """Move the replicas off a disk of this host, and end its chunkserver for good.
 
@@ -32,6 +34,7 @@ def run(
     output = Output(json)
     with open_host(Layout(root), output.note, start=not no_start) as host:
         found = find_disks(host, disk)
+        output.confirm(giving_up(f"disk {disk}"), yes=yes or not lost)
         remove_disks(host, found, Consent(lost, accept_risk))
     services, path = [each.service for each in found], found[0].path
     output.result(

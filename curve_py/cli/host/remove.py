@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import asdict
+from functools import partial
 from typing import Annotated
 
 import typer
 
 from curve_py.cli.chunkserver.remove import forget_removed
 from curve_py.cli.cluster.host_options import LostOption
-from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption
+from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
+from curve_py.cli.questions import giving_up
 from curve_py.client import Cluster
 from curve_py.discovery.directory import ClusterDirectory
 
@@ -21,6 +23,7 @@ def run(
     accept_risk: AcceptRiskOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
+    yes: YesOption = False,
 ) -> None:
     """Remove another host's servers, services, attachments and keys from the cluster.
 
@@ -31,7 +34,8 @@ def run(
     output = Output(json)
     with Cluster.connect(dir) as cluster:
         consent = retiring.Consent(lost, accept_risk)
-        removed = retiring.remove_host(cluster, name, consent, output.note)
+        confirm = partial(output.confirm, giving_up(f"host {name}"), yes=yes or not lost)
+        removed = retiring.remove_host(cluster, name, consent, output.note, confirm)
         forget_removed(cluster, ClusterDirectory(dir), removed.store_ids)
         status = cluster.status()
     advice = list(removed.advice)

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from dataclasses import asdict
+from functools import partial
 from typing import Annotated
 
 import typer
 
 from curve_py.cli.backup.options import NoEncryptionOption
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.policy import fields
 from curve_py.cli.verb import sharing
 from curve_py.client import Cluster
+from curve_py.errors import ConflictError
+from curve_py.proto.common_pb2 import Premise
+from curve_py.records.policies import PolicyInfo
+from curve_py.service.premises import UNACCEPTED_LOSS, assuming, loses_only, premise
 
 
 @sharing(fields.settings)
@@ -21,6 +27,7 @@ def run(
     name: str,
     no_backup: Annotated[bool, typer.Option("--no-backup", help="Take only snapshots.")] = False,
     no_encryption: NoEncryptionOption = False,
+    yes: YesOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -29,10 +36,34 @@ def run(
     A new selector replaces the whole old one. A volume that leaves the policy keeps its snapshots
     and backups. After --no-backup, --backup-to continues with the earlier retention and key.
     """
+    output, loss = Output(json), ""
     with Cluster.connect(dir) as cluster:
-        policy = cluster.policies().update(
-            name, **ctx.obj, no_backup=no_backup, no_encryption=no_encryption
-        )
-    if policy.deletions:
-        Output(json).warn(f"Warning: {policy.deletions.warning}")
-    Output(json).result({"policy": asdict(policy)}, *fields.policy_lines(policy))
+        options = {**ctx.obj, "no_backup": no_backup, "no_encryption": no_encryption}
+        update = partial(cluster.policies().update, name, **options)
+        try:
+            with assuming(loses_only("")):
+                policy = update()
+        except ConflictError as error:
+            if error.remedy != UNACCEPTED_LOSS:
+                raise
+            loss, told = error.message, []
+            output.warn(f"Warning: {loss}")
+            if output.asks(yes=yes):
+                revision = cluster.policies().get(name).revision
+                told = [premise("policy", name, revision=revision), loses_only(loss)]
+                output.confirm(f"Change '{name}' anyway?", yes=yes)
+            policy = _as_told(update, told)
+    if policy.deletions and not loss:  # a leader of the previous release ignores premises
+        output.warn(f"Warning: {policy.deletions.warning}")
+    output.result({"policy": asdict(policy)}, *fields.policy_lines(policy))
+
+
+def _as_told(update: Callable[[], PolicyInfo], told: Sequence[Premise]) -> PolicyInfo:
+    try:
+        with assuming(*told):
+            return update()
+    except ConflictError as error:
+        if error.remedy == UNACCEPTED_LOSS:
+            error.message = f"The loss has changed meanwhile. {error.message}"
+            error.remedy = "Nothing was changed. Repeat the command if you still mean it."
+        raise

@@ -19,6 +19,7 @@ from curve_py.cli.trash.words import (
 from curve_py.cli.verb import NamesArgument, for_each
 from curve_py.cli.volume.claims import confirm_deletion
 from curve_py.client import Cluster
+from curve_py.service.premises import assuming
 
 
 def run(
@@ -44,9 +45,11 @@ def run(
             if skip_trash:
                 check_not_only_trashed(cluster, name)
             share = cluster.shares().get(name)
-            confirm_deletion(Output(json), name, share.labels, yes=yes)
-            kept = cluster.volumes().get(name).snapshot_count
-            expires_at_ms = cluster.shares().delete(name, force=force, skip_trash=skip_trash)
+            volume = cluster.volumes().get(name)
+            told = confirm_deletion(Output(json), cluster, volume, skip_trash=skip_trash, yes=yes)
+            kept = volume.snapshot_count
+            with assuming(told):
+                expires_at_ms = cluster.shares().delete(name, force=force, skip_trash=skip_trash)
             Output(json).result(
                 {
                     "deleted": name,

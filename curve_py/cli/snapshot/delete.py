@@ -16,6 +16,7 @@ from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, NotFoundError
 from curve_py.export_control.exports import Exports
 from curve_py.lists import split_list
+from curve_py.service.premises import assuming, premise
 
 
 def run(
@@ -45,7 +46,8 @@ def run(
         for snapshot in found:
             try:
                 exports.release(snapshot.name)
-                cluster.snapshots().delete(snapshot.name, force=force)
+                with assuming(premise("snapshot", snapshot.name, id=snapshot.snapshot_id)):
+                    cluster.snapshots().delete(snapshot.name, force=force)
             except CurveError as error:
                 if isinstance(error, NotFoundError) and repeat.if_needed():
                     continue

@@ -10,6 +10,7 @@ from curve_py.client import Cluster
 from curve_py.client.snapshots.operations import split_name
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.export_control.exports import Exports
+from curve_py.service.premises import assuming, premise
 
 
 def run(
@@ -25,10 +26,12 @@ def run(
     """
     output, volume_name = Output(json), split_name(name)[0]
     with Cluster.connect(dir) as cluster:
-        taken = time_text(cluster.snapshots().get(name).created_at_ms)
+        snapshot = cluster.snapshots().get(name)
+        taken = time_text(snapshot.created_at_ms)
         output.confirm(f"Replace the content of '{volume_name}' with that of {taken}?", yes=yes)
         Exports(ClusterDirectory(dir)).release(volume_name)
-        volume = cluster.snapshots().rollback(name)
+        with assuming(premise("snapshot", snapshot.name, id=snapshot.snapshot_id)):
+            volume = cluster.snapshots().rollback(name)
     output.result(
         {"volume": volume_fields(volume), "snapshot": name},
         f"Volume '{volume.name}' has the content of '{name}' now.",

@@ -13,6 +13,7 @@ from curve_py.cli.output import Output
 from curve_py.cli.trash.options import chosen_volumes
 from curve_py.client import Cluster
 from curve_py.errors import InvalidError, NotFoundError
+from curve_py.service.premises import assuming, premise
 
 
 def run(
@@ -45,7 +46,11 @@ def run(
         what = f"'{chosen[0].name}'" if len(chosen) == 1 else f"{len(chosen)} volumes"
         output.confirm(f"Delete {what} for good?", yes=yes or not chosen)
         for volume in chosen:
-            with contextlib.suppress(NotFoundError):  # it expired or was restored meanwhile
+            told = premise(
+                "deleted volume", str(volume.volume_id), deleted_at_ms=volume.deleted_at_ms
+            )
+            # It is not found if it expired or was restored meanwhile.
+            with contextlib.suppress(NotFoundError), assuming(told):
                 cluster.trash().purge(volume.volume_id)
                 purged.add(volume.volume_id)
         # A snapshot has the name that its volume had, so one name needs only a short list.

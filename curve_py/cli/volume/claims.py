@@ -2,17 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from curve_py.cli.output import Output
+from curve_py.client import Cluster, VolumeInfo
+from curve_py.durations import format_duration
+from curve_py.proto.common_pb2 import Premise
+from curve_py.service.premises import premise
 from curve_py.types import CLAIM_LABEL
 
 
-def confirm_deletion(output: Output, name: str, labels: Mapping[str, str], *, yes: bool) -> None:
-    """Names the claim, also in a script. Raises InvalidError if a user at a terminal declines."""
-    if claim := labels.get(CLAIM_LABEL):
+def confirm_deletion(
+    output: Output, cluster: Cluster, volume: VolumeInfo, *, skip_trash: bool, yes: bool
+) -> Premise:
+    """Names the claim, also in a script. Returns what the deletion must assume, which includes that
+    a volume had no claim to ask about. Raises InvalidError if a user at a terminal declines.
+    """
+    name, claim = volume.name, volume.labels.get(CLAIM_LABEL, "")
+    facts = {"id": volume.volume_id, "claim": claim}
+    if claim:
         output.warn(
             f"'{name}' holds the data of the Kubernetes claim {claim}. "
             "Kubernetes does not learn of this deletion, so delete the claim instead if it exists."
         )
-        output.confirm(f"Delete '{name}' anyway?", yes=yes)
+    if claim and output.asks(yes=yes):
+        seconds = 0
+        if not skip_trash:
+            pools = (each for each in cluster.pools() if each.name == volume.pool)
+            facts["trash_seconds"] = seconds = next((each.trash_seconds for each in pools), 0)
+        fate = f"It stays in the trash for {format_duration(seconds)}." if seconds else ""
+        output.confirm(f"{fate or 'There is no way back.'} Delete '{name}' anyway?", yes=yes)
+    return premise("volume", name, **facts)

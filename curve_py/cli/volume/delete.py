@@ -21,6 +21,7 @@ from curve_py.cli.volume.claims import confirm_deletion
 from curve_py.client import Cluster
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.export_control.exports import Exports
+from curve_py.service.premises import assuming
 
 
 def run(
@@ -45,9 +46,10 @@ def run(
             if skip_trash:
                 check_not_only_trashed(cluster, name)
             volume = cluster.volumes().get(name)
-            confirm_deletion(Output(json), name, volume.labels, yes=yes)
+            told = confirm_deletion(Output(json), cluster, volume, skip_trash=skip_trash, yes=yes)
             kept = volume.snapshot_count
-            expires_at_ms = cluster.volumes().delete(name, force=force, skip_trash=skip_trash)
+            with assuming(told):
+                expires_at_ms = cluster.volumes().delete(name, force=force, skip_trash=skip_trash)
             Output(json).result(
                 {
                     "deleted": name,

@@ -1,22 +1,26 @@
 """Lets a request say which object it means, because a name can pass to another one.
 
 A dashboard shows an object long before its user acts on it. With the parameter, a route refuses to
-act on any other object of that name. Thread: the asyncio loop.
+act on any other object of that name. Further parameters state what else the user was told, and
+become premises of the change. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, fields
 from typing import Annotated, Any
 
-from fastapi import Depends, Query
+from fastapi import Depends, Query, Request
 
 from curve_py.client.core.calls import Operation, Result, Rpc, Step, run_async
 from curve_py.errors import ConflictError, CurveError
 from curve_py.proto.meta_pb2 import GetVolumeRequest
+from curve_py.service.premises import assumed, assuming, loses_only, premise
 from metaserver.api.rest.backend import Backend, Cluster
-from metaserver.api.rest.shapes import ID_END, TEXT_CHARACTERS_MAX, PathName
+from metaserver.api.rest.shapes import ID_END, PathName
+from metaserver.domain.premises import LOOK_AGAIN, REPLACED
 
 # The fields of requests that refer to a volume or a snapshot either by its name or by its id.
 # A message's first pair counts, because its `name` may be that of a new snapshot or clone.
@@ -26,7 +30,7 @@ _REFERENCES = (
     ("name", "volume_id"),
     ("name", "snapshot_id"),
 )
-_REMEDY = "Look at it again, and repeat the request if you still mean it."
+_FACT_CHARACTERS_MAX = 4096
 
 
 def _names_in(step: Step) -> Iterator[tuple[Any, str, str]]:
@@ -48,7 +52,7 @@ def _by_id(operation: Operation[Result], volume_id: int) -> Operation[Result]:
                 name = getattr(message, name_field)
                 if (yield Rpc("GetVolume", GetVolumeRequest(name=name))).id != volume_id:
                     other = "snapshot" if "@" in name else "volume"
-                    raise ConflictError(f"Another {other} has taken the name '{name}'.", _REMEDY)
+                    raise ConflictError(f"Another {other} has taken the name '{name}'.", LOOK_AGAIN)
                 message.ClearField(name_field)
                 setattr(message, id_field, volume_id)
             try:
@@ -101,12 +105,48 @@ def only_same(noun: str, field: str, get: Callable[[str], Operation[Any]]) -> li
     """The dependencies of a route whose RPC takes only a name. Its parameter is called like the
     `field` of the record that `get` returns; None leaves it to the route to say that there is none.
     """
-    about = f"Act only if the {noun} still has this value."
-    parameter = Query(None, alias=field, max_length=TEXT_CHARACTERS_MAX, description=about)
 
-    async def check(cluster: Cluster, name: PathName, seen: str | None = parameter) -> None:
+    async def check(cluster: Cluster, name: PathName, request: Request) -> None:
+        """Comes before the premise, because a route may change a repository before the cluster."""
+        seen = request.query_params.get(field)
         found = None if seen is None else await cluster.run(get(name))
         if found is not None and str(getattr(found, field)) != seen:
-            raise ConflictError(f"The {noun} '{name}' was changed or replaced meanwhile.", _REMEDY)
+            raise ConflictError(REPLACED.format(kind=noun, name=name), LOOK_AGAIN)
 
-    return [Depends(check)]
+    return [*only_if(noun, field), Depends(check)]
+
+
+def only_if(kind: str, *facts: str) -> list[Any]:
+    """The dependencies that give a route a parameter for each of these facts about the record in
+    its path (domain/premises.py). Each given one becomes a premise of the route's change.
+    """
+    return [Depends(_assumer(kind, fact)) for fact in facts]
+
+
+def _assumer(kind: str, fact: str) -> Callable[..., Awaitable[None]]:
+    about = f"Act only if the {kind} still has this value."
+    parameter = Query(None, alias=fact, max_length=_FACT_CHARACTERS_MAX, description=about)
+
+    async def assume(request: Request, seen: str | None = parameter) -> None:
+        if seen is not None:
+            (name,) = request.path_params.values()
+            facts = {fact: seen}
+            if volume_id := request.query_params.get("id"):  # the facts are those of this volume
+                facts["id"] = volume_id
+            assumed.set((*assumed.get(), premise(kind, name, **facts)))
+
+    return assume
+
+
+# For the deletion of a volume or a share.
+SAME_FATE = only_if("volume", "trash_seconds", "snapshot_count", "claim")
+
+
+async def assume_nothing() -> None:
+    """Precedes every route. A request may inherit the context of its connection's last one."""
+    assumed.set(())
+
+
+def accepting(loss: str | None) -> AbstractContextManager[None]:
+    """Surrounds the change of a route whose body has `accepted_loss`."""
+    return assuming() if loss is None else assuming(loses_only(loss))

@@ -9,12 +9,13 @@ from __future__ import annotations
 from fastapi import APIRouter, Depends
 from fastapi.security import HTTPBearer
 
+from metaserver.api.rest.identity import assume_nothing
 from metaserver.api.rest.permissions import check_route
 from metaserver.api.rest.unread import refuse_unread
 
 # It only declares the token in the OpenAPI document. Guard checks it, before any body is read.
 _BEARER = HTTPBearer(description="`curve dashboard --token` prints one.", auto_error=False)
-CHECKS = [Depends(_BEARER), Depends(check_route), Depends(refuse_unread)]
+CHECKS = [Depends(_BEARER), Depends(check_route), Depends(refuse_unread), Depends(assume_nothing)]
 
 
 def api_router(prefix: str = "", tag: str = "") -> APIRouter:

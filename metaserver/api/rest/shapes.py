@@ -38,6 +38,14 @@ SkipTrash = Annotated[bool, Query(description="Delete it for good, even if its p
 RefuseDeletions = Annotated[
     bool, Field(description="Change nothing if the next run would delete more than usual.")
 ]
+AcceptedLoss = Annotated[
+    str | None,
+    Field(
+        max_length=8192,
+        description="Refuse a change that deletes more than usual or ends protection, unless this "
+        "is the message of that refusal. Send an empty text first.",
+    ),
+]
 PathName = Annotated[str, Path(min_length=1, max_length=TEXT_CHARACTERS_MAX)]
 Name = Annotated[str, Field(min_length=1, max_length=TEXT_CHARACTERS_MAX)]
 Text = Annotated[str, Field(max_length=TEXT_CHARACTERS_MAX)]

@@ -1,6 +1,7 @@
 // Every request that the dashboard sends. Invariants: a request ends within its time limit, and
 // fails only with an ApiError. A change takes the record that the user saw and not just its name,
-// so that the server refuses it if the name has passed to another one.
+// so that the server refuses it if the name has passed to another one. `told` holds what else
+// the dialog has stated, and the server refuses the change if that is no longer true.
 
 import { currentToken, noteRefused } from "./session.js";
 
@@ -101,6 +102,9 @@ function same(collection, field, parameter = field) {
     `${collection}/${encodeURIComponent(shown.name)}${action}?${parameter}=${shown[field]}`;
 }
 
+/** @type {(told?: Answer) => string} Continues a query. */
+const onlyIf = (told) => (told ? `&${new URLSearchParams(told)}` : "");
+
 export const session = () => get("session");
 export const endSession = () => request("DELETE", "session", undefined, { seconds: READ_SECONDS });
 export const status = () => get("status");
@@ -178,15 +182,16 @@ export async function ratesOf(volumeIds) {
 export const createVolume = (name, size, pool) => post("volumes", { name, size, pool });
 export const importVolume = (body, s3) => post("volumes/import", body, s3);
 export const resize = (volume, size) => post(only(volume, "/resize"), { size });
-export const move = (volume, pool) => post(only(volume, "/move"), { pool });
+export const move = (volume, pool, told) => post(only(volume, "/move") + onlyIf(told), { pool });
 export const createSnapshot = (volume, name) =>
   post(`snapshots?id=${idOf(volume)}`, { name: `${volume.name}@${name}` });
 export const clone = (source, name) => post(only(source, "/clone"), { name });
-export const remove = (target) => request("DELETE", only(target));
+export const remove = (target, told) => request("DELETE", only(target) + onlyIf(told));
 export const rollBack = (snapshot) => post(only(snapshot, "/rollback"));
 export const setLabels = (volume, labels) => request("PATCH", only(volume, "/labels"), { labels });
 export const setLimits = (volume, limits) => request("PATCH", only(volume, "/qos"), limits);
-export const schedule = (volume, body, s3) => post(only(volume, "/schedules"), body, s3);
+export const schedule = (volume, body, s3, told) =>
+  post(only(volume, "/schedules") + onlyIf(told), body, s3);
 export const unschedule = (volume, schedule) =>
   request("DELETE", `${only(volume, "/schedules")}&${new URLSearchParams({ schedule })}`);
 
@@ -201,7 +206,7 @@ export function deleteBackup(name, url, s3) {
 export const cancelTask = (id) => post(`tasks/${id}/cancel`);
 export const retryTask = (id, s3) => post(`tasks/${id}/retry`, undefined, s3);
 export const undelete = (id, name) => post(`trash/${id}/restore`, { name });
-export const purge = (id) => request("DELETE", `trash/${id}`);
+export const purge = (id, told) => request("DELETE", `trash/${id}?${new URLSearchParams(told)}`);
 
 const repositoryPath = same("repositories", "changed_at_ms");
 export const repositories = () => all("repositories", "repositories");
@@ -214,10 +219,10 @@ const policyPath = same("policies", "revision");
 export const policies = () => all("policies", "policies");
 export const createPolicy = (body, s3) => post("policies", body, s3);
 export const updatePolicy = (old, body, s3) => request("PATCH", policyPath(old), body, { s3 });
-export const runPolicy = (policy) => post(policyPath(policy, "/run"));
-export const pausePolicy = (policy) => post(policyPath(policy, "/pause"));
+export const runPolicy = (policy, told) => post(policyPath(policy, "/run") + onlyIf(told));
+export const pausePolicy = (policy, told) => post(policyPath(policy, "/pause") + onlyIf(told));
 export const resumePolicy = (policy) => post(policyPath(policy, "/resume"));
-export const deletePolicy = (policy) => request("DELETE", policyPath(policy));
+export const deletePolicy = (policy, told) => request("DELETE", policyPath(policy) + onlyIf(told));
 export const protection = (filters) => get("protection", { ...filters, limit: VOLUMES_PER_PAGE });
 
 const poolPath = same("pools", "pool_id");
@@ -229,7 +234,7 @@ const sharePath = same("shares", "volume_id", "id");
 export const createShare = (body) => post("shares", body);
 export const updateShare = (share, body) => request("PATCH", sharePath(share), body);
 export const resizeShare = (share, size) => post(sharePath(share, "/resize"), { size });
-export const deleteShare = (share) => request("DELETE", sharePath(share));
+export const deleteShare = (share, told) => request("DELETE", sharePath(share) + onlyIf(told));
 
 const mirrorPath = same("mirrors", "mirror_id");
 /** @param {"demote" | "promote" | "resync" | "drill" | "move"} verb */

@@ -44,7 +44,7 @@ from metaserver.adapters.repository_calls import off_loop
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.errors import Error, describe
-from metaserver.api.rest.identity import ClusterById, OfVolume
+from metaserver.api.rest.identity import ClusterById, OfVolume, accepting, only_if
 from metaserver.api.rest.permissions import needs, needs_cluster_admin
 from metaserver.api.rest.routers import api_router
 from metaserver.features.backups import repositories
@@ -114,6 +114,7 @@ class NewSchedule(shapes.Body):
     no_backup: bool = False
     only_new: bool = Field(False, description="Refuse to replace a schedule.")
     refuse_deletions: shapes.RefuseDeletions = False
+    accepted_loss: shapes.AcceptedLoss = None
 
 
 @dataclass(frozen=True)
@@ -389,7 +390,7 @@ async def adopt_backups(cluster: Cluster, body: Adoption) -> BackupOrders:
     return await cluster.run(adoption)
 
 
-@router.post("/volumes/{name}/schedules")
+@router.post("/volumes/{name}/schedules", dependencies=only_if("volume", "backup_schedules"))
 @needs("UpdateSchedules")
 async def set_schedule(
     cluster: ClusterById, credentials: Credentials, name: shapes.PathName, body: NewSchedule
@@ -413,7 +414,8 @@ async def set_schedule(
         only_new=body.only_new,
         refuse_deletions=body.refuse_deletions,
     )
-    return Schedules(await cluster.run(snapshot_operations.update_schedules(request)))
+    with accepting(body.accepted_loss):
+        return Schedules(await cluster.run(snapshot_operations.update_schedules(request)))
 
 
 @router.delete("/volumes/{name}/schedules")

@@ -19,13 +19,15 @@ from metaserver.domain.key_scope import is_revoked
 from metaserver.domain.policies import selects
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
+from metaserver.features.policies.commands.coverage import obstacle
 from metaserver.features.policies.commands.policies import check_policy, need_policy, times_of
 from metaserver.features.policies.records import Policy, Runs, Selector
 from metaserver.features.policies.times import next_run_ms, parse_cron
 from metaserver.features.snapshots.commands.schedules import completed
 from metaserver.features.snapshots.records import Schedule
-from metaserver.features.snapshots.retention_changes import Tally, ended_backup
+from metaserver.features.snapshots.retention_changes import Tally, counted, ended_backup
 from metaserver.features.transfers.records import Owner, Remote
+from metaserver.features.volumes.records import Volume
 from metaserver.service.acting_key import acting_key, own_pool
 from metaserver.service.passes import in_slices
 
@@ -76,8 +78,54 @@ async def policy_deletions(
         async for volume_id in in_slices(ids):
             volume = state.find_volume("", volume_id)
             if volume and selects(state, after, volume) and after.name not in volume.uncovered:
-                tally.add(volume, old if before and selects(state, before, volume) else None, new)
+                goes_on = before and (selects(state, before, volume) or tally.resumes(volume, new))
+                tally.add(volume, old if goes_on else None, new)
     return tally.message(new)
+
+
+async def ended_protection(state: MetaState, before: Policy | None, after: Policy) -> list[str]:
+    """Sentences on what the volumes lose by the change, apart from `policy_deletions`.
+
+    A volume that returns to a policy continues its retention without a question. So this also says
+    if the backups that such a volume has left behind come under a shorter or unknown retention.
+    """
+    if before == after:
+        return []
+    new, tally = as_schedule(after), Tally(state)
+    earlier = before and (before.backup or before.ended_backup)
+    backup = after.backup
+    keeps_less = backup and not (
+        earlier and earlier.keep <= backup.keep and earlier.url == backup.url
+    )
+    dropped_count = unbacked_count = former_count = 0
+    async for volume_id in in_slices(state.plain_ids):
+        if (volume := state.find_volume("", volume_id)) is None:
+            continue
+        was_covered = before is not None and _covers(state, before, volume)
+        if _covers(state, after, volume):
+            if before and was_covered and before.backup and not backup:
+                unbacked_count += 1
+            continue
+        if was_covered:
+            dropped_count += 1
+        if keeps_less and volume.last_backup and tally.has_taken(volume, new):
+            former_count += 1
+    subject, sentences = f"The policy '{after.name}' will no longer", []
+    if dropped_count:
+        sentences.append(f"{subject} protect {counted(dropped_count, 'volume')}.")
+    if unbacked_count:
+        sentences.append(f"{subject} back up {counted(unbacked_count, 'volume')}.")
+    if former_count and backup:
+        sentences.append(
+            f"If it selects {counted(former_count, 'former volume')} again, it will keep only the "
+            f"newest {counted(backup.keep, 'backup')} of each."
+        )
+    return sentences
+
+
+def _covers(state: MetaState, policy: Policy, volume: Volume) -> bool:
+    others = [each for each in volume.schedules if each.name != policy.schedule_name]
+    return selects(state, policy, volume) and not obstacle(state, policy, volume, others)
 
 
 def _starting_point(state: MetaState, request: pb.SetPolicyRequest, caller: Owner) -> Policy:

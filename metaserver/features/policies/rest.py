@@ -15,7 +15,7 @@ from curve_py.records.policies import PolicyInfo, ProtectionPage
 from curve_py.types import URL_CHARACTERS_MAX
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
-from metaserver.api.rest.identity import only_same
+from metaserver.api.rest.identity import accepting, only_if, only_same
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Limit, PathName
@@ -24,6 +24,7 @@ from metaserver.features.backups.rest import Credentials, Rate
 
 router = api_router(tag="policies")
 _SAME = only_same("policy", "revision", operations.get)
+_SAME_REACH = [*_SAME, *only_if("policy", "volume_count")]
 
 Texts = Annotated[list[shapes.Name], Field(max_length=1000)]
 
@@ -52,6 +53,7 @@ class PolicyChange(shapes.Body):
     no_backup: bool = False
     no_encryption: bool = False
     refuse_deletions: shapes.RefuseDeletions = False
+    accepted_loss: shapes.AcceptedLoss = None
 
 
 class NewPolicy(PolicyChange):
@@ -63,14 +65,16 @@ class NewPolicy(PolicyChange):
 async def _set(
     cluster: Cluster, credentials: TransferSecrets | None, name: str, body: PolicyChange
 ) -> PolicyInfo:
-    options = cast(PolicyOptions, body.model_dump(exclude={"name", "refuse_deletions"}))
+    given = body.model_dump(exclude={"name", "refuse_deletions", "accepted_loss"})
+    options = cast(PolicyOptions, given)
     request = request_of(name, options, exists=not isinstance(body, NewPolicy))
     request.refuse_deletions = body.refuse_deletions
     if body.backup_to:
         state = await cluster.current_state()
         access = await access_to(cluster, state, body.backup_to, credentials)
         request.backup.CopyFrom(await target_at(cluster, access, keep=1))
-    return await cluster.run(operations.send(request))
+    with accepting(body.accepted_loss):
+        return await cluster.run(operations.send(request))
 
 
 @router.get("/policies")
@@ -103,21 +107,21 @@ async def update_policy(
     return await _set(cluster, credentials, name, body)
 
 
-@router.delete("/policies/{name}", status_code=204, dependencies=_SAME)
+@router.delete("/policies/{name}", status_code=204, dependencies=_SAME_REACH)
 @needs("DeletePolicy")
 async def delete_policy(cluster: Cluster, name: PathName) -> None:
     """Its snapshots and backups stay."""
     await cluster.run(operations.delete(name))
 
 
-@router.post("/policies/{name}/run", dependencies=_SAME)
+@router.post("/policies/{name}/run", dependencies=_SAME_REACH)
 @needs("RunPolicy")
 async def run_policy(cluster: Cluster, name: PathName) -> PolicyInfo:
     """Begins a run now."""
     return await cluster.run(operations.run_now(name))
 
 
-@router.post("/policies/{name}/pause", dependencies=_SAME)
+@router.post("/policies/{name}/pause", dependencies=_SAME_REACH)
 @needs("PausePolicy")
 async def pause_policy(cluster: Cluster, name: PathName) -> PolicyInfo:
     """It then takes and deletes nothing. Its unfinished backups are cancelled."""

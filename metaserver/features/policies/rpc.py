@@ -17,7 +17,7 @@ from metaserver.domain.policies import is_stopped
 from metaserver.domain.touches import POLICY, Touches
 from metaserver.features.backups.notes import BackupNotes
 from metaserver.features.mirrors.sightings import Sightings
-from metaserver.features.policies.changes import policy_deletions, wanted_policy
+from metaserver.features.policies.changes import ended_protection, policy_deletions, wanted_policy
 from metaserver.features.policies.commands.policies import (
     DeletePolicy,
     PausePolicy,
@@ -34,6 +34,7 @@ from metaserver.features.snapshots.retention_changes import refuse_deletions
 from metaserver.features.transfers.workers import Workers
 from metaserver.service.acting_key import own_pool
 from metaserver.service.passes import in_slices
+from metaserver.service.premises import asks_about_loss, check_loss
 
 
 @dataclass
@@ -55,6 +56,10 @@ class PolicyCalls(Calls):
         before, policy = state.policies.get(request.name), wanted_policy(state, request, target)
         if request.refuse_deletions:
             refuse_deletions(await policy_deletions(state, before, policy))
+        if asks_about_loss():  # the command is bound to the revision of `before`
+            found = await policy_deletions(state, before, policy)
+            ended = await ended_protection(state, before, policy)
+            check_loss(*ended, found.warning if found else "")
         if policy != before:
             await self._meta.change(SetPolicy(request_id, policy))
         await self._keeper.cover()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from curve_py.client.pool_moves import operations as move_operations
 from metaserver.api.rest import shapes
-from metaserver.api.rest.identity import ClusterById
+from metaserver.api.rest.identity import ClusterById, only_if
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PathName
@@ -17,7 +17,7 @@ class NewPlace(shapes.Body):
     pool: shapes.Name
 
 
-@router.post("/{name}/move")
+@router.post("/{name}/move", dependencies=only_if("volume", "pool", "claim"))
 @needs("MoveVolume")
 async def move_volume(cluster: ClusterById, name: PathName, body: NewPlace) -> Volume:
     """Begins to move the volume with its snapshots to another pool. `move_id` is the task, or 0 if

@@ -15,7 +15,7 @@ from curve_py.client.shares import operations
 from curve_py.records.shares import ShareInfo, ShareServerInfo
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
-from metaserver.api.rest.identity import ClusterById
+from metaserver.api.rest.identity import SAME_FATE, ClusterById
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Force, Limit, PathName, extended
@@ -82,7 +82,7 @@ async def update_share(cluster: ClusterById, name: PathName, body: ShareChange) 
     return extended(Share, await cluster.run(operations.update(name, **body.model_dump())))
 
 
-@router.delete("/{name}", status_code=204)
+@router.delete("/{name}", status_code=204, dependencies=SAME_FATE)
 @needs("DeleteVolume")
 async def delete_share(
     cluster: ClusterById, name: PathName, force: Force = False, skip_trash: shapes.SkipTrash = False

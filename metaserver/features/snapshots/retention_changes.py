@@ -53,6 +53,14 @@ class Tally:
         self._backup_count_max += backup_count
         self._volume_count += bool(volume and (snapshot_count or backup_count))
 
+    def has_taken(self, volume: Volume, schedule: Schedule) -> bool:
+        """Whether the volume has snapshots of the schedule."""
+        return bool(self._damages(volume, schedule))
+
+    def resumes(self, volume: Volume, schedule: Schedule) -> bool:
+        """Whether the volume has had the schedule, and its next run deletes only what is usual."""
+        return self.has_taken(volume, schedule) and self._expiring(volume, schedule) <= 1
+
     def _damages(self, volume: Volume, schedule: Schedule) -> list[bool]:
         """For each snapshot of the schedule, newest first, whether it is damaged."""
         ids = self._state.snapshots.find(By.VOLUME_ID, volume.volume_id)
@@ -71,17 +79,17 @@ class Tally:
         """`new` is the schedule as it was stored."""
         sentences, lost = [], []
         if self._snapshot_count:
-            lost.append(_counted(self._snapshot_count, "snapshot"))
+            lost.append(counted(self._snapshot_count, "snapshot"))
         if self._backup_count_max:
-            lost.append(f"up to {_counted(self._backup_count_max, 'backup')}")
+            lost.append(f"up to {counted(self._backup_count_max, 'backup')}")
         if lost:
-            whose = _counted(self._volume_count, "volume") if self._volume_count else "the metadata"
+            whose = counted(self._volume_count, "volume") if self._volume_count else "the metadata"
             sentences.append(f"The next run will delete {' and '.join(lost)} of {whose}.")
         if self._uncounted_volume_count and (remote := remote_of(new)):
             sentences.append(
                 f"If {remote.place} has earlier backups of this schedule, the next run will keep "
                 f"only the newest {remote.keep} of each volume. That may concern "
-                f"{_counted(self._uncounted_volume_count, 'volume')}."
+                f"{counted(self._uncounted_volume_count, 'volume')}."
             )
         if not sentences:
             return None
@@ -109,5 +117,5 @@ def refuse_deletions(found: pb.Deletions | None) -> None:
         raise ConflictError(found.warning, remedy)
 
 
-def _counted(count: int, noun: str) -> str:
+def counted(count: int, noun: str) -> str:
     return f"{count:,} {noun}{'s' * (count != 1)}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 from curve_py import clock
@@ -40,6 +41,7 @@ from metaserver.features.volumes.commands.labelling import check_first_labels
 from metaserver.features.volumes.records import Volume, facts_of
 from metaserver.service.acting_key import own_pool
 from metaserver.service.passes import in_slices
+from metaserver.service.premises import asks_about_loss, check_loss, require
 
 _LIST_MAX = 1000
 _SPACE_SECONDS = 3.0
@@ -139,6 +141,8 @@ class SnapshotCalls(Calls):
             command = replace(command, name="", volume_id=known.volume_id, put=tuple(put))
         if known and command.request_id not in state.remembered:
             _check_wishes(state, request, known, command.put)
+            if asks_about_loss():
+                require(partial(_check_loss, command))
         answer = await self._change_volume(command)
         given = {each.name: each for each in command.put}
         for each in answer.schedules if known else ():
@@ -173,6 +177,17 @@ def _check_wishes(
             )
         if request.refuse_deletions:
             refuse_deletions(deletions_by(state, volume, old, new))
+
+
+def _check_loss(command: UpdateSchedules, state: MetaState) -> None:
+    volume, sentences = state.need_volume(command.name, command.volume_id), []
+    for new in command.put:
+        old = volume.schedule(new.name)
+        if old and old.backup and not new.backup:
+            sentences.append(f"The schedule '{new.name}' will no longer back up '{volume.name}'.")
+        if found := deletions_by(state, volume, old, new):
+            sentences.append(found.warning)
+    check_loss(*sentences)
 
 
 def check_named(name: str, snapshot_id: int) -> None:

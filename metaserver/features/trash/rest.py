@@ -12,6 +12,7 @@ from curve_py.client.trash import operations as trash
 from curve_py.rules.selection import Selection
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.identity import only_if
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Limit
@@ -61,7 +62,11 @@ async def restore_volume(
     return volume_of(await cluster.run(trash.restore(volume_id, body.name if body else "")))
 
 
-@router.delete("/{volume_id}", status_code=204)
+@router.delete(
+    "/{volume_id}",
+    status_code=204,
+    dependencies=only_if("deleted volume", "deleted_at_ms", "snapshot_count"),
+)
 @needs("PurgeVolume")
 async def purge_volume(cluster: Cluster, volume_id: VolumeId) -> None:
     """Deletes the volume for good."""

@@ -17,7 +17,7 @@ from curve_py.types import CHUNK_BYTES, CLAIM_LABEL
 from metaserver.api.convert import volume_message
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
-from metaserver.api.rest.identity import ClusterById, OfVolume
+from metaserver.api.rest.identity import SAME_FATE, ClusterById, OfVolume
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Force, Limit, PathName
@@ -212,7 +212,7 @@ async def get_volume(cluster: Cluster, name: PathName) -> Volume:
     return volume_of(await cluster.run(requests.get_volume(name)))
 
 
-@router.delete("/{name}", status_code=204)
+@router.delete("/{name}", status_code=204, dependencies=SAME_FATE)
 @needs("DeleteVolume")
 async def delete_volume(
     cluster: ClusterById, name: PathName, force: Force = False, skip_trash: shapes.SkipTrash = False

@@ -109,7 +109,9 @@ export const schedule = (volume, old) => ({
         backup_to: url,
         keep_backups: keepBackups ? Number(keepBackups) : null,
       });
-    await withConsent(body, consent, (guarded) => api.schedule(volume, guarded, s3));
+    const backingUp = volume.schedules.filter(({ backup, policy }) => backup && !policy);
+    const told = old && { backup_schedules: backingUp.map(({ name }) => name).join(",") };
+    await withConsent(body, consent, (guarded) => api.schedule(volume, guarded, s3, told));
     return `Saved the schedule of ${volume.name}.`;
   },
 });

@@ -138,7 +138,7 @@ export const run = ({ name, revision, volume_count, backup }) => ({
   explanation: `This takes a snapshot${backup ? " and a backup" : ""} of ${counted(volume_count, "volume")}. They count towards those that the policy keeps.`,
   verb: "Run",
   async submit() {
-    await api.runPolicy({ name, revision });
+    await api.runPolicy({ name, revision }, { volume_count });
     return `The policy ${name} is running.`;
   },
 });
@@ -150,7 +150,7 @@ export const pause = ({ name, revision, volume_count }) => ({
   explanation: `It stops protecting ${counted(volume_count, "volume")}, and cancels its unfinished backups. Its settings, snapshots and backups stay.`,
   verb: "Pause",
   async submit() {
-    await api.pausePolicy({ name, revision });
+    await api.pausePolicy({ name, revision }, { volume_count });
     return `Paused the policy ${name}.`;
   },
 });
@@ -176,7 +176,7 @@ export const remove = ({ name, revision, volume_count, managed_by }) => ({
   confirmation: name,
   verb: "Delete",
   async submit() {
-    await api.deletePolicy({ name, revision });
+    await api.deletePolicy({ name, revision }, { volume_count });
     return `Deleted the policy ${name}.`;
   },
 });

@@ -82,8 +82,11 @@ const remove = ({ name, volume_id, pool, labels }) => ({
   fields: claimWarning(labels["kubernetes.claim"]),
   confirmation: name,
   verb: "Delete",
-  async submit() {
-    await api.deleteShare({ name, volume_id });
+  async submit(told) {
+    await api.deleteShare(
+      { name, volume_id },
+      { ...told, claim: labels["kubernetes.claim"] ?? "" },
+    );
     return `Deleted ${name}.`;
   },
 });

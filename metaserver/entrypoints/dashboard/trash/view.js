@@ -22,14 +22,14 @@ const restore = ({ volume_id, name }) => ({
 });
 
 /** @type {(volume: api.Answer) => Form} */
-const purge = ({ volume_id, name }) => ({
+const purge = ({ volume_id, name, deleted_at_ms }) => ({
   needs: "purge_volume",
   title: `Purge ${name}`,
   explanation: html`<${FateOfData} volumeId=${volume_id} /> Its clones stay.`,
   confirmation: name,
   verb: "Purge",
-  async submit() {
-    await api.purge(volume_id);
+  async submit(told) {
+    await api.purge(volume_id, { ...told, deleted_at_ms });
     return `Purged ${name}.`;
   },
 });

@@ -4,9 +4,9 @@
 import * as api from "../api.js";
 import { count, counted, interval } from "../format.js";
 import { html, useState } from "../libraries.js";
-import { usePoll } from "../poll.js";
+import { ONCE, usePoll } from "../poll.js";
 import { RepositoryField, usualRepository } from "../repositories/field.js";
-import { Choice, Field, Optional } from "../widgets/dialog.js";
+import { Choice, Field, Optional, Told } from "../widgets/dialog.js";
 import { Remedy } from "../widgets/indicators.js";
 
 /**
@@ -121,13 +121,14 @@ export const label = (volumes, onDone) => ({
 
 /** @param {{volumes: api.Answer[]}} props Promises the trash only where a pool is known to have one. */
 function Fates({ volumes }) {
-  const { data: pools } = usePoll(api.pools);
-  function item({ name, pool, claim }) {
+  const { data: pools } = usePoll(api.pools, [], ONCE);
+  function item({ name, volume_id, pool, claim }) {
     const seconds = pools?.find((each) => each.name === pool)?.trash_seconds;
     const fate = seconds
       ? `will stay in the trash for ${interval(seconds)}`
       : "will be deleted for good";
-    return html`<li><strong>${name}</strong>${claim && ` (claim ${claim})`} ${pools && fate}</li>`;
+    const told = html`${fate}<${Told} name=${volume_id} value=${seconds ?? 0} />`;
+    return html`<li><strong>${name}</strong>${claim && ` (claim ${claim})`} ${pools && told}</li>`;
   }
   const warning = html`<p class="problem warn">Kubernetes does not learn of these deletions, so delete the claims instead if they exist.</p>`;
   return html`<ul class="scrolling">${volumes.map(item)}</ul>${volumes.some(({ claim }) => claim) && warning}`;
@@ -141,5 +142,7 @@ export const remove = (volumes, onDone) => ({
   fields: html`<${Fates} volumes=${volumes} />`,
   confirmation: called(volumes),
   verb: "Delete",
-  submit: forEach(volumes, onDone, "Deleted", api.remove),
+  submit: forEach(volumes, onDone, "Deleted", (volume, { [volume.volume_id]: trash_seconds }) =>
+    api.remove(volume, { claim: volume.claim, ...(trash_seconds && { trash_seconds }) }),
+  ),
 });

@@ -4,10 +4,10 @@
 import * as api from "../api.js";
 import * as format from "../format.js";
 import { html } from "../libraries.js";
-import { usePoll } from "../poll.js";
+import { ONCE, usePoll } from "../poll.js";
 import { s3Fields } from "../repositories/field.js";
 import { volumeLink } from "../route.js";
-import { Field, Optional, PoolField } from "../widgets/dialog.js";
+import { Field, Optional, PoolField, Told } from "../widgets/dialog.js";
 
 /** @typedef {import("../widgets/dialog.js").Form} Form */
 
@@ -77,21 +77,23 @@ export const clone = (source) => ({
 
 /** @param {{volumeId: number}} props Says what becomes of a volume's data when it is gone. */
 export function FateOfData({ volumeId }) {
-  const { data } = usePoll(() => api.snapshotsOf(volumeId));
+  const { data } = usePoll(() => api.snapshotsOf(volumeId), [], ONCE);
   if (!data) return "This cannot be undone. Snapshots, if it has any, keep their data.";
   const { length } = data.snapshots;
-  if (!length) return "This deletes the volume's data and cannot be undone.";
+  const told = !data.next && html`<${Told} name="snapshot_count" value=${length} />`;
+  if (!length) return html`This deletes the volume's data and cannot be undone.${told}`;
   const kept = `${data.next ? "over " : ""}${format.counted(length, "snapshot")}`;
-  return `This cannot be undone. Data stays in ${kept}, and takes space until you delete ${length > 1 ? "these" : "that"} in the view Trash.`;
+  return html`This cannot be undone. Data stays in ${kept}, and takes space until you delete ${length > 1 ? "these" : "that"} in the view Trash.${told}`;
 }
 
 /** @param {{pool: string, volumeId: number}} props Promises the trash only once the pool is known to have one. */
 export function Consequence({ pool, volumeId }) {
-  const { data: pools } = usePoll(api.pools, []);
+  const { data: pools } = usePoll(api.pools, [], ONCE);
   const seconds = pools?.find(({ name }) => name === pool)?.trash_seconds;
   if (seconds === undefined) return "Unless its pool has a trash, this cannot be undone.";
-  if (!seconds) return html`<${FateOfData} volumeId=${volumeId} />`;
-  return `The volume stays in the trash for ${format.interval(seconds)}, from where it can be restored.`;
+  const told = html`<${Told} name="trash_seconds" value=${seconds} />`;
+  if (!seconds) return html`<${FateOfData} volumeId=${volumeId} />${told}`;
+  return html`The volume stays in the trash for ${format.interval(seconds)}, from where it can be restored.${told}`;
 }
 
 /** @param {string | undefined} claim */
@@ -108,8 +110,8 @@ export const deleteVolume = ({ name, volume_id, claim, pool }) => ({
   fields: claimWarning(claim),
   confirmation: name,
   verb: "Delete",
-  async submit() {
-    await api.remove({ name, volume_id });
+  async submit(told) {
+    await api.remove({ name, volume_id }, { ...told, claim });
     location.replace("#/volumes");
     return `Deleted ${name}.`;
   },

@@ -22,7 +22,7 @@ const move = ({ name, volume_id, pool: old, claim }, pools) => ({
   fields: html`<${PoolField} pools=${pools} />${claimWarning(claim)}`,
   verb: "Move",
   async submit({ pool }) {
-    const { move_id } = await api.move({ name, volume_id }, pool);
+    const { move_id } = await api.move({ name, volume_id }, pool, { pool: old, claim });
     return move_id
       ? `Task ${move_id} moves ${name} to pool ${pool}.`
       : `${name} is in pool ${pool} already.`;

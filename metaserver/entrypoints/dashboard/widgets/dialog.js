@@ -42,7 +42,7 @@ export function FormDialog({ form, onDone, onClose }) {
       onDone(message);
     } catch (error) {
       setRequest({ error });
-      dialog.current?.querySelector("input")?.focus();
+      dialog.current?.querySelector("input:not([type=hidden])")?.focus();
     }
   }
 
@@ -82,6 +82,13 @@ export function Optional({ label, ...input }) {
 export function Choice({ label, ...input }) {
   return html`<label class="choice"><input type="checkbox" ...${input} />${label}</label>`;
 }
+
+/**
+ * Goes beside a statement that the form has loaded by itself, so that `submit` can send exactly
+ * what was on the screen. Load it once: a text must not change while the user confirms it.
+ * @param {{name: string, value: string | number}} props
+ */
+export const Told = ({ name, value }) => html`<input type="hidden" name=${name} value=${value} />`;
 
 /** @param {{pools: string[]}} props */
 export function PoolField({ pools }) {

@@ -23,7 +23,7 @@ from metaserver.features.access.commands import CreateKey, RevokeKey
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.backups.commands.owners import AdoptBackups
 from metaserver.features.mirrors.sightings import Sightings
-from metaserver.features.policies.changes import policy_deletions, wanted_policy
+from metaserver.features.policies.changes import ended_protection, policy_deletions, wanted_policy
 from metaserver.features.policies.commands.policies import (
     DeletePolicy,
     PausePolicy,
@@ -240,6 +240,27 @@ async def test_a_change_says_what_the_next_run_deletes(leader):
     await leader.night()
     await leader.end_backups()
     assert leader.taken() == "aabb"
+
+
+async def test_a_corrected_selector_loses_nothing_unless_the_retention_has_fallen(leader):
+    async def change(**options):
+        before = leader.state.policies["p"]
+        after = wanted_policy(leader.state, request_of("p", options, None), None)
+        found = await policy_deletions(leader.state, before, after)
+        said = await ended_protection(leader.state, before, after)
+        await leader.put(**options)
+        return " ".join([*said, found.warning] if found else said)
+
+    await leader.put(to=REMOTE, pools="a", keep=2, keep_backups=9, **NIGHTLY)
+    for _ in range(3):
+        await leader.night()
+        await leader.end_backups()
+    assert "no longer protect 1 volume" in await change(labels="tier=glod")
+    assert not await change(pools="a")
+    await change(labels="tier=glod")
+    assert await change(keep_backups=3) == (
+        "If it selects 1 former volume again, it will keep only the newest 3 backups of each."
+    )
 
 
 @pytest.mark.parametrize(
