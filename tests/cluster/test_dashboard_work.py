@@ -463,7 +463,12 @@ def test_a_policy_backs_up_a_namespace_to_a_named_repository(page, cluster, tmp_
     expect(refusal(page)).to_contain_text("nightly")
     button(page, "Cancel").click()
     follow(page, "Protection")
-    save(page, "Change nightly", {"Runs": "every", "Repository": "None: only snapshots"})
+    button(page, "Change nightly").click()
+    send(page, {"Runs": "every", "Repository": "None: only snapshots"})
+    expect(refusal(page)).to_contain_text("will no longer back up")
+    page.get_by_label("Accept the loss").check()
+    send(page, {})
+    expect(page.locator("dialog")).to_have_count(0)
     expect(card(page, "Policies")).to_contain_text(re.compile("Every 1h.*no backups"))
     act(page, "Delete nightly", "nightly")
 
