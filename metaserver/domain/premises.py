@@ -18,7 +18,7 @@ from metaserver.features.access.records import KeyRecord
 from metaserver.features.volumes.records import Volume
 
 Facts = Mapping[str, object]
-LOOK_AGAIN = "Nothing was changed. Look at it again, and repeat the request if you still mean it."
+LOOK_AGAIN = "Look at it again, and repeat the request if you still mean it."
 
 # What it means to the user that a fact is different.
 _CHANGES = {

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import asdict
-from functools import partial
-from typing import Annotated
+from typing import Annotated, cast
 
 import typer
 
@@ -15,6 +14,9 @@ from curve_py.cli.output import Output
 from curve_py.cli.policy import fields
 from curve_py.cli.verb import sharing
 from curve_py.client import Cluster
+from curve_py.client.core import calls
+from curve_py.client.policies import operations
+from curve_py.client.policies.options import PolicyOptions
 from curve_py.errors import ConflictError
 from curve_py.proto.common_pb2 import Premise
 from curve_py.records.policies import PolicyInfo
@@ -39,7 +41,13 @@ def run(
     output, loss = Output(json), ""
     with Cluster.connect(dir) as cluster:
         options = {**ctx.obj, "no_backup": no_backup, "no_encryption": no_encryption}
-        update = partial(cluster.policies().update, name, **options)
+        prepared = operations.prepare(name, cast(PolicyOptions, options), exists=True)
+        request = calls.run(cluster.client, prepared)
+
+        def update() -> PolicyInfo:
+            request.ClearField("header")  # each try is a request of its own
+            return calls.run(cluster.client, operations.send(request))
+
         try:
             with assuming(loses_only("")):
                 policy = update()

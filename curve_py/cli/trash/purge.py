@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from typing import Annotated
 
 import typer
@@ -12,7 +11,7 @@ from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.trash.options import chosen_volumes
 from curve_py.client import Cluster
-from curve_py.errors import InvalidError, NotFoundError
+from curve_py.errors import ConflictError, InvalidError, NotFoundError
 from curve_py.service.premises import assuming, premise
 
 
@@ -35,7 +34,8 @@ def run(
         raise InvalidError("--all takes no volume.", "Give either a volume or --all.")
     if pool is not None and not (pool and everything):
         raise InvalidError("--pool needs a name and --all.", "Write: --all --pool NAME")
-    output, purged = Output(json), set()
+    output = Output(json)
+    purged: set[int] = set()
     with Cluster.connect(dir) as cluster:
         if everything:
             chosen = list(cluster.trash().list(pool or ""))
@@ -49,10 +49,16 @@ def run(
             told = premise(
                 "deleted volume", str(volume.volume_id), deleted_at_ms=volume.deleted_at_ms
             )
-            # It is not found if it expired or was restored meanwhile.
-            with contextlib.suppress(NotFoundError), assuming(told):
-                cluster.trash().purge(volume.volume_id)
-                purged.add(volume.volume_id)
+            try:
+                with assuming(told):
+                    cluster.trash().purge(volume.volume_id)
+            except NotFoundError:  # it expired or was restored meanwhile
+                continue
+            except ConflictError as error:
+                if len(chosen) > 1:
+                    error.message += f" Of {what}, {len(purged)} were purged before that."
+                raise
+            purged.add(volume.volume_id)
         # A snapshot has the name that its volume had, so one name needs only a short list.
         snapshots = cluster.snapshots().list(chosen[0].name if len(chosen) == 1 else "")
         kept = sum(each.volume_id in purged for each in snapshots) if purged else 0

@@ -12,13 +12,20 @@ from curve_py.records.policies import PolicyInfo, ProtectionPage, policy_info, p
 
 
 def put(name: str, options: PolicyOptions, exists: bool | None = None) -> Operation[PolicyInfo]:
+    return (yield from send((yield from prepare(name, options, exists))))
+
+
+def prepare(
+    name: str, options: PolicyOptions, exists: bool | None
+) -> Operation[pb.SetPolicyRequest]:
+    """Reads the key file, which may be a pipe that can be read only once."""
     request, key_file = request_of(name, options, exists), options.get("key_file")
     check_encryption(key_file, request.no_encryption)
     if url := options.get("backup_to"):
         request.backup.CopyFrom((yield from target(url, key_file, 0, 1)))
     elif key_file:
         raise InvalidError("--key-file needs the repository.", "Add --backup-to.")
-    return (yield from send(request))
+    return request
 
 
 def send(request: pb.SetPolicyRequest) -> Operation[PolicyInfo]:
