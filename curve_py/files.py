@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import errno
 import fcntl
 import os
 import stat
@@ -13,6 +14,7 @@ from typing import BinaryIO
 
 _BLKSSZGET = 0x1268
 _MFD_CLOEXEC = 1
+_NO_DIRECTORY_SYNC = (errno.EINVAL, errno.ENOTSUP, errno.ENOSYS)
 
 
 def file_in_memory(content: bytes) -> BinaryIO:
@@ -65,12 +67,28 @@ def make_private(*paths: Path) -> None:
 
 
 def sync_folder(folder: Path) -> None:
-    """What was made, renamed or removed in it is durable. Raises OSError."""
+    """What was made, renamed or removed in it is durable. Raises OSError.
+
+    Some network and guest file systems refuse to sync a directory, and are synced as a whole.
+    """
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        os.fsync(descriptor)
+        try:
+            os.fsync(descriptor)
+        except OSError as error:
+            if error.errno not in _NO_DIRECTORY_SYNC:
+                raise
+            _sync_file_system(descriptor)
+    except OSError as error:
+        reason = f"{error.strerror}, while syncing a directory"
+        raise OSError(error.errno, reason, str(folder)) from None
     finally:
         os.close(descriptor)
+
+
+def _sync_file_system(descriptor: int) -> None:
+    if ctypes.CDLL(None, use_errno=True).syncfs(descriptor) < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
 def state_folder() -> Path:
