@@ -9,7 +9,6 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
@@ -182,12 +181,16 @@ class BackupCatalog:
         return repository
 
     def _info(self, backup: Backup) -> BackupInfo:
-        info = partial(BackupInfo, backup.name, backup.backup_id)
         # An unfinished backup has written more than its manifest knows.
         own_bytes = 0 if backup.is_complete else self._repository.own_bytes(backup)
         if (manifest := self._repository.readable_manifest(backup)) is None:
-            return info("damaged" if backup.is_complete else backup.state, stored_bytes=own_bytes)
-        return info(
+            state = "damaged" if backup.is_complete else backup.state
+            return BackupInfo(backup.name, backup.backup_id, state, stored_bytes=own_bytes)
+        if self._repository.objects.ignores_case:
+            backup = backup.named_as(manifest.snapshot.name)
+        return BackupInfo(
+            backup.name,
+            backup.backup_id,
             "damaged" if backup.is_complete and backup.is_damaged else backup.state,
             size_bytes=manifest.snapshot.size_bytes,
             data_bytes=manifest.data_bytes,

@@ -41,6 +41,7 @@ from curve_py.errors import (
 
 # The bounds of a search for a chain without a pointer, if nothing says that there is one.
 SEARCHED_BACKUPS_MAX, SEARCHED_MANIFESTS_MAX = 300, 8
+_TWIN_CHARACTERS_MAX = 111  # of a volume's name, so that its chain fits into a directory's name
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +105,7 @@ def directory_of(
                     return backup.volume
         return ""
 
-    found = first_own(reversed(repository.backups(volume))) or first_own(
+    found = first_own(reversed(repository.filed_under(volume))) or first_own(
         backup
         for directory in repository.directories(pointers_prefix(chain))
         for backup in reversed(repository.stored(directory))
@@ -119,6 +120,8 @@ def directory_of(
         newest = list({each.volume: each for each in namesakes}.values())
         likely = list(dict.fromkeys(newest + namesakes))
         found = first_own(likely if exists else likely[:SEARCHED_MANIFESTS_MAX])
+    if not found and repository.spelling(volume) != volume:
+        return f"{volume[:_TWIN_CHARACTERS_MAX]}.{chain}"
     return found or volume
 
 
@@ -240,11 +243,13 @@ def _earlier_attempt(
         else:
             return backup, manifest
         # A schedule cannot choose another name, and its twin in a clone uses the same ones.
-        if backup.is_complete and backup.name == name and not order.schedule:
-            raise ExistsError(
-                f"{repository.url} has a backup '{backup.name}' already, which {flaw}.",
-                "Delete that backup, or use another snapshot name or another prefix.",
-            )
+        taken = backup.named_as(manifest.snapshot.name).name if manifest else backup.name
+        if backup.is_complete and taken == name and not order.schedule:
+            remedy = "Delete that backup, or use another snapshot name or another prefix."
+            if manifest and not manifest.snapshot.is_of_same_volume(order.snapshot):
+                remedy = "It belongs to another volume. Use another snapshot name or prefix."
+            message = f"{repository.url} has a backup '{name}' already, which {flaw}."
+            raise ExistsError(message, remedy)
     return None
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from curve_py.backup.documents import ID_PATTERN
 from curve_py.backup.links import Link, link_among
@@ -34,6 +34,29 @@ class Backup:
         later_names = (file.removeprefix(NAMED) for file in self.files if file.startswith(NAMED))
         volume = max((each for each in later_names if re.fullmatch(NAME_PATTERN, each)), default="")
         return f"{volume or self.volume}@{self.snapshot}"
+
+    def named_as(self, recorded: str) -> Backup:
+        """With the name VOLUME@SNAPSHOT that its manifest has, if it lies in the directory of a
+        volume whose name differs only in case. Versions before 0.7.0 set no mark for that.
+        """
+        volume = recorded.partition("@")[0]
+        if are_twins(volume, self.name.partition("@")[0]) and self.name.startswith(
+            f"{self.volume}@"
+        ):
+            return replace(self, files=self.files | {NAMED + volume})
+        return self
+
+    def answers_to(self, name: str) -> bool:
+        """Whether VOLUME, VOLUME@SNAPSHOT or VOLUME@ID may mean it, as far as the volume goes. The
+        name of its directory is a former name of its volume.
+        """
+        volume, _, short_name = name.partition("@")
+        present = self.name.partition("@")[0]
+        if volume == present or name == self.unique_name:
+            return True
+        if are_twins(volume, present):
+            return False
+        return volume == self.volume or NAMED + volume in self.files or short_name == self.backup_id
 
     @property
     def unique_name(self) -> str:
@@ -76,6 +99,11 @@ class Backup:
 
     def data_key(self, name: str) -> str:
         return f"data/{self.volume}/{name}"
+
+
+def are_twins(one: str, other: str) -> bool:
+    """Whether the names differ, but are the same to a file system that ignores case."""
+    return one != other and one.lower() == other.lower()
 
 
 def number_of(backup_id: str) -> int:

@@ -12,11 +12,12 @@ import os
 import secrets as random
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from curve_py.backup import file_access
-from curve_py.backup.layout import MARKER
+from curve_py.backup.layout import MARKER, are_twins
 from curve_py.backup.location import Location, parse_location
 from curve_py.backup.named import BoundName, repository_remedy
 from curve_py.backup.unreadable import ArchivedError, RequestFailedError, UnreadableError
@@ -56,6 +57,15 @@ class Objects(Protocol):
     location: Location
     secrets: TransferSecrets  # with which another process can open `location`
     keeps_versions: bool  # as the answers so far have shown; a deletion then frees no space
+
+    @property
+    def ignores_case(self) -> bool:
+        """Whether keys that differ only in case name one object, as on exFAT and SMB."""
+        ...
+
+    def spelling(self, prefix: str, name: str) -> str:
+        """The name with which the object or folder `name` below `prefix` was created, if any."""
+        ...
 
     def get(self, key: str, offset: int = 0, size: int = 0) -> bytes:
         """Reads at most `size` bytes, or with 0 the whole object. Raises NotFoundError."""
@@ -120,6 +130,8 @@ def check_abilities(objects: Objects) -> None:
 
 
 class InBucket:
+    ignores_case = False
+
     def __init__(
         self,
         location: Location,
@@ -140,6 +152,9 @@ class InBucket:
     def _about(self, key: str) -> Iterator[dict[str, Any]]:
         with self._errors(self._root + key):
             yield {"Bucket": self.location.bucket, "Key": self._root + key}
+
+    def spelling(self, prefix: str, name: str) -> str:
+        return name
 
     def _check(self, answer: Mapping[str, object]) -> None:
         if not answer.get("ETag"):
@@ -305,6 +320,18 @@ class _InDirectory:
                 remedy = "Mount it with the chart's backups.volumes and backups.volumeMounts."
                 raise type(explained)(explained.message, remedy) from None
             raise explained from None
+
+    @cached_property
+    def ignores_case(self) -> bool:
+        with self._about(MARKER.upper()) as path:
+            return path.exists()
+
+    def spelling(self, prefix: str, name: str) -> str:
+        if not self.ignores_case:
+            return name
+        with contextlib.suppress(NotFoundError), self._about(prefix) as path:
+            return next((each for each in os.listdir(path) if are_twins(each, name)), name)  # noqa: PTH208
+        return name
 
     def get(self, key: str, offset: int = 0, size: int = 0) -> bytes:
         with self._about(key) as path, open(path, "rb") as file:

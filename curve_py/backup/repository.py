@@ -8,7 +8,9 @@ Several processes may use a repository at once, without locks. Invariants:
   sweep lists the objects first and the backups afterwards, so it sees every user of those objects.
 
 All backups of a chain lie under the name that their volume had when it began. Those from after a
-rename have a mark with the new name, and an alias under that name leads to their directory.
+rename have a mark with the new name, and an alias under that name leads to their directory. Where
+the storage ignores case, a volume whose name is taken in another spelling gets a directory of its
+own in the same way.
 
 Calls block and raise CurveError. Several threads may share a repository.
 """
@@ -29,7 +31,7 @@ from itertools import groupby, islice
 from typing import Any, TypeVar
 
 from curve_py.backup import documents, unreadable
-from curve_py.backup.documents import Document, Index, Manifest, Segment
+from curve_py.backup.documents import ID_PATTERN, Document, Index, Manifest, Segment
 from curve_py.backup.layout import (
     BACKUP_KEY,
     BEGUN,
@@ -263,20 +265,44 @@ class Repository:
         """All backups, or those that match VOLUME, VOLUME@SNAPSHOT or VOLUME@ID, oldest first."""
         if name and not re.fullmatch(f"{NAME_PATTERN}(@{NAME_PATTERN})?", name):
             raise _not_a_name(name)
+        if not name:
+            return self.stored("")
         volume, _, short_name = name.partition("@")
+        found = self.filed_under(volume, short_name)
+        # A bucket may hold the copy of a directory that ignored case.
+        if self.objects.ignores_case or (short_name and not re.fullmatch(ID_PATTERN, short_name)):
+            found = list(in_order(self._named_by_manifest, found))
+        return [backup for backup in found if backup.answers_to(name)]
+
+    def _named_by_manifest(self, backup: Backup) -> Backup:
+        with contextlib.suppress(UnsupportedError):  # a newer cluster shares the repository
+            if manifest := self.readable_manifest(backup):
+                return backup.named_as(manifest.snapshot.name)
+        return backup
+
+    def filed_under(self, volume: str, short_name: str = "") -> list[Backup]:
+        """The backups to which a volume's name leads, oldest first. It reads no manifest, so some
+        may be of a volume whose name differs in case.
+        """
+        own = self.spelling(volume)
         renamed = [
             backup
-            for directory in (self.directories(f"renamed/{volume}/") if volume else ())
-            if directory != volume
+            for directory in self.directories(f"renamed/{volume}/")
+            if directory != own
             for backup in self.stored(directory, short_name)
             if NAMED + volume in backup.files
         ]
-        return renamed + self.stored(volume, short_name)
+        return renamed + self.stored(own, short_name)
+
+    def spelling(self, directory: str) -> str:
+        """The name of the directory of backups that the storage opens for this one."""
+        return self.objects.spelling("backups/", directory)
 
     def directories(self, prefix: str) -> list[str]:
         """Those to which the aliases or pointers below `prefix` lead."""
         names = (key.removeprefix(prefix) for key in self.patience(partial(self._listed, prefix)))
-        return [name for name in names if re.fullmatch(NAME_PATTERN, name)]
+        valid = (name for name in names if re.fullmatch(NAME_PATTERN, name))
+        return list(dict.fromkeys(map(self.spelling, valid)))
 
     def page(self, name: str, after: str, count: int) -> list[Backup]:
         """Up to `count` of `backups(name)` that follow the place `after`. Volumes come in the order

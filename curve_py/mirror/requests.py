@@ -49,6 +49,7 @@ def _request(
         )
     target = backup_target(url, secrets, key, rate, keep=1)
     store = MirrorStore(Repository(url if is_named else target.url, target.secrets), name, key)
+    store.check_name()
     target.keep, target.secrets.data_key = 0, key.identities[0] if key and key.identities else ""
     return CreateMirrorRequest(name=name, target=target), store
 

@@ -25,7 +25,7 @@ from curve_py.backup.layout import UNKNOWN_KEY, Backup
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Repository
 from curve_py.backup.unreadable import UnreadableError
-from curve_py.errors import CorruptError, InvalidError, NotFoundError
+from curve_py.errors import ConflictError, CorruptError, InvalidError, NotFoundError
 from curve_py.mirror.documents import Member, RoundDocument, RoundEntry, Site, number_of
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}")
@@ -65,6 +65,14 @@ class MirrorStore:
 
     def place(self, round_id: str) -> RoundPlace:
         return RoundPlace(self.name, round_id, "")
+
+    def check_name(self) -> None:
+        """Two mirrors must not share a folder, in which each would delete the other's rounds."""
+        if (taken := self._objects.spelling(_NAMES, self.name)) != self.name:
+            raise ConflictError(
+                f"{self.repository.url} ignores the case of names, and has a mirror '{taken}'.",
+                f"Write '{taken}' if you mean that mirror, and otherwise choose another name.",
+            )
 
     def check_encryption(self, *, is_new: bool = False) -> None:
         """A repository with a key takes only encrypted mirrors. Both clusters hold a mirror's

@@ -22,7 +22,7 @@ SCANNED_BACKUPS_MAX = 5000  # in one request
 def of_volume(repository: Repository, volume: VolumeInfo, after: str, count: int) -> list[Backup]:
     """Up to `count` backups. It reads one manifest for all backups that have the same origin."""
     chain = chain_of_volume(volume.uuid)
-    found = {each.place: each for each in repository.backups(volume.name)}
+    found = {each.place: each for each in repository.filed_under(volume.name)}
     for directory in set(repository.directories(pointers_prefix(chain))) - {volume.name}:
         found |= {each.place: each for each in repository.stored(directory)}
     verdicts: dict[str, bool] = {}
