@@ -14,16 +14,23 @@ from typing import TYPE_CHECKING, Protocol
 
 from curve_py.backup.keys import read_key
 from curve_py.backup.layout import COMPLETE, Backup
-from curve_py.backup.named import bind
-from curve_py.backup.newest import to_restore
+from curve_py.backup.named import Call, bind
+from curve_py.backup.newest import to_delete, to_restore
 from curve_py.backup.notes import ClusterNotes
+from curve_py.backup.ownership import Asker
 from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.patience import Patience
 from curve_py.backup.raw_file import Progress, RawFile
 from curve_py.backup.reader import BackupReader, data_key_of
 from curve_py.backup.repository import Repository, check_complete
 from curve_py.backup.verification import record_damage, verify
-from curve_py.errors import ConflictError, ExistsError, InvalidError, NotFoundError
+from curve_py.errors import (
+    ConflictError,
+    ExistsError,
+    InvalidError,
+    NotFoundError,
+    UnsupportedError,
+)
 from curve_py.sizes import format_size, parse_rate
 from curve_py.user_files import expand_home
 
@@ -50,6 +57,8 @@ class BackupInfo:
     of_share: bool = False
     labels: Mapping[str, str] = field(default_factory=dict)
     copied_at_ms: int = 0  # not 0: a copy of the cluster wrote it, which began at this time
+    cluster_id: str = ""  # of the cluster that wrote it; empty before version 0.7.0
+    cluster_name: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,12 +85,13 @@ class BackupCatalog:
         tell: Callable[[str], None] = lambda sentence: None,
     ) -> None:
         """`cluster` is told of damage, and is asked for its restores before a deletion. With it,
-        `url` may be a name. `tell` learns why a verification or a restore waits, and where a
-        restore resumes.
+        `url` may be a name, and a volume's name means that cluster's volume. `tell` learns why a
+        verification or a restore waits, where a restore resumes, and if a backup is another's.
         """
         self._tell = tell
-        self._repository = Repository(bind(url, cluster.client.call if cluster else None))
-        self._notes = ClusterNotes(self._repository, cluster.client.call if cluster else None)
+        self._call: Call | None = cluster.client.call if cluster else None
+        self._repository = Repository(bind(url, self._call))
+        self._notes = ClusterNotes(self._repository, self._call)
 
     @property
     def keeps_versions(self) -> bool:
@@ -108,13 +118,17 @@ class BackupCatalog:
 
     def newest(self, volume: str) -> BackupInfo:
         """Returns the backup that a restore of "VOLUME" takes: its newest complete one."""
-        return self._info(to_restore(self._repository, volume))
+        asker = Asker.of(self._call, volume)
+        return self._info(to_restore(self._repository, volume, asker, self._tell))
 
     def delete(self, name: str, *, force: bool = False) -> int:
         """Deletes the backup and what no other backup uses, and returns the bytes of that. A backup
         from which a volume is being loaded is deleted only with `force`.
         """
-        repository = self._repository
+        repository, asker = self._repository, Asker.of(self._call, name)
+        backup = to_delete(repository, name, asker)
+        self._tell_whose(asker, backup)
+        name = backup.unique_name
         # A worker removes its mark a moment after the load is done.
         for _ in range(_MARK_TRIES - 1):
             attempts = repository.attempts(repository.find(name))
@@ -160,10 +174,13 @@ class BackupCatalog:
         if not path.parent.is_dir():
             raise NotFoundError(f"There is no directory {path.parent}.", "Create it first.")
         repository = self._patient(throttle)
-        backup = to_restore(repository, name)
+        asker = Asker.of(self._call, name)
+        backup = to_restore(repository, name, asker, self._tell)
         if not (skip_damaged and COMPLETE in backup.files):
             check_complete(backup)
         manifest = repository.manifest(backup)
+        if remark := asker.remark(backup, manifest):
+            self._tell(remark)
         data_key = data_key_of(manifest, read_key(key_file), repository.name)
         reader = BackupReader(repository, backup, manifest, data_key)
         try:
@@ -174,6 +191,12 @@ class BackupCatalog:
         finally:
             if reader.flaws:
                 record_damage(self._repository, self._notes, backup, reader.flaws)
+
+    def _tell_whose(self, asker: Asker, backup: Backup) -> None:
+        with suppress(UnsupportedError):  # a newer cluster shares the repository
+            manifest = self._repository.readable_manifest(backup) if asker.cluster else None
+            if manifest and (remark := asker.remark(backup, manifest)):
+                self._tell(remark)
 
     def _patient(self, throttle: Throttle) -> Repository:
         repository = copy.copy(self._repository)
@@ -204,4 +227,6 @@ class BackupCatalog:
             of_share=manifest.snapshot.share,
             labels=manifest.snapshot.labels,
             copied_at_ms=manifest.copied_at_ms,
+            cluster_id=manifest.cluster.id if manifest.cluster else "",
+            cluster_name=manifest.cluster.name if manifest.cluster else "",
         )

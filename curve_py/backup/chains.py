@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from curve_py.backup.damage import mark_affected
-from curve_py.backup.documents import SEGMENTS_MAX, Description, Encryption, Manifest
+from curve_py.backup.documents import SEGMENTS_MAX, Description, Encryption, Manifest, Writer
 from curve_py.backup.encryption import admit
 from curve_py.backup.keys import Key, new_key
 from curve_py.backup.layout import (
@@ -57,6 +57,7 @@ class Order:
     copied_at_ms: int = 0  # of the cluster
     damaged_ids: Collection[str] = ()  # of backups that may lack their mark
     nonce_of: Callable[[str], int] = lambda _name: 0  # of a snapshot in `bases`
+    cluster: Writer | None = None
 
     def present_name(self, name: str) -> str:
         """Of the snapshot of an earlier backup, whose volume may have been renamed since."""
@@ -133,7 +134,7 @@ def begin(repository: Repository, order: Order, directory: str = "") -> tuple[Ba
     if earlier := _earlier_attempt(repository, order, known):
         return repository.mark_name(earlier[0], volume), earlier[1]
     manifest = Manifest(snapshot=order.snapshot, schedule=order.schedule, next_window=0)
-    manifest.copied_at_ms = order.copied_at_ms
+    manifest.copied_at_ms, manifest.cluster = order.copied_at_ms, order.cluster
     base, inherited = _choose_base(repository, order, known) or (None, None)
     manifest.encryption = inherited.encryption if inherited else order.new_encryption()
     if inherited is not None:

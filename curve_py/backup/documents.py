@@ -207,10 +207,20 @@ def identity_of(uuid: str, taken_at_ms: int) -> str:
     return f"{uuid}/{taken_at_ms}"
 
 
+class Writer(BaseModel):
+    """The cluster that began a backup."""
+
+    model_config = Document.model_config
+
+    id: str
+    name: str
+
+
 class Manifest(Document):
     snapshot: Description
     schedule: str = ""  # that created the backup and will delete it
     copied_at_ms: _Count = 0  # not 0: a copy of the cluster wrote it
+    cluster: Writer | None = None  # versions before 0.7.0 record none
     base: str = ""  # the name of the backup whose objects it began with
     base_identity: str = ""  # of that backup's snapshot
     encryption: Encryption | None = None

@@ -7,11 +7,14 @@ the machine. Calls block and raise CurveError.
 
 from __future__ import annotations
 
+import logging
+
 from curve_py.backup.encryption import admit
 from curve_py.backup.keys import Key
 from curve_py.backup.named import BoundName, Call, stored_key
-from curve_py.backup.newest import to_restore
+from curve_py.backup.newest import Tell, to_restore
 from curve_py.backup.objects import check_abilities
+from curve_py.backup.ownership import Asker
 from curve_py.backup.reader import data_key_of
 from curve_py.backup.repository import Repository, check_complete
 from curve_py.errors import InvalidError
@@ -19,6 +22,8 @@ from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.rules.labels import restored_labels
 from curve_py.types import BACKUPS_KEPT_MAX
+
+_log = logging.getLogger(__name__)
 
 
 def backup_target(
@@ -60,13 +65,24 @@ def backup_target(
 
 
 def restore_request(
-    url: str, name: str, secrets: pb.TransferSecrets | None = None, key: Key | None = None
+    url: str,
+    name: str,
+    secrets: pb.TransferSecrets | None = None,
+    key: Key | None = None,
+    *,
+    call: Call | None = None,
+    tell: Tell | None = None,
 ) -> meta_pb2.LoadVolumeRequest:
-    """For the backup `name`, or that volume's newest. The caller adds the new volume's name."""
-    repository = Repository(url, secrets)
-    backup = to_restore(repository, name)
+    """For the backup `name`, or that volume's newest. The caller adds the new volume's name.
+    With `call` to the cluster, its own backups come first, and `tell` or the log learns if the
+    backup is another's.
+    """
+    repository, asker, tell = Repository(url, secrets), Asker.of(call, name), tell or _log.warning
+    backup = to_restore(repository, name, asker, tell)
     check_complete(backup)
     manifest = repository.manifest(backup)
+    if call and (remark := asker.remark(backup, manifest)):
+        tell(remark)
     described = manifest.snapshot
     content = f"VOLUME_CONTENT_{described.content.upper()}"
     request = meta_pb2.LoadVolumeRequest(

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from curve_py.backup import chains, metadata
-from curve_py.backup.documents import Description, Manifest, identity_of
+from curve_py.backup.documents import Description, Manifest, Writer, identity_of
 from curve_py.backup.layout import Backup
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.parallel import Throttle
@@ -31,7 +31,7 @@ from curve_py.jobs.job import Job
 from curve_py.jobs.stalls import Turns, Watch
 from curve_py.proto import meta_pb2, snapshot_pb2, transfer_pb2
 from curve_py.records.volumes import volume_info
-from curve_py.types import SMALL_SECTOR_BYTES
+from curve_py.types import SMALL_SECTOR_BYTES, uuid_text
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +94,8 @@ class BackupJob(_ClaimingJob):
     def _attempt(self) -> None:
         target, repository = self._assignment.target, self._repository(remember_indexes=True)
         call = self._cluster.client.call
-        self._copied_at_ms = call("GetClusterInfo", meta_pb2.GetClusterInfoRequest()).copied_at_ms
+        cluster = call("GetClusterInfo", meta_pb2.GetClusterInfoRequest())
+        self._copied_at_ms = cluster.copied_at_ms
         described = self._describe()
         family = {
             each.name: each
@@ -123,6 +124,7 @@ class BackupJob(_ClaimingJob):
             copied_at_ms=self._copied_at_ms,
             damaged_ids={each.backup_id for each in damaged},
             nonce_of=self._nonce_of,
+            cluster=Writer(id=uuid_text(cluster.cluster_id), name=cluster.name),
         )
         backup, manifest = chains.begin(repository, order, directory)
         # A backup that a user or the cluster's original has completed is not the schedule's.

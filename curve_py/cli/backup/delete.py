@@ -46,7 +46,7 @@ def run(
 
     def delete(name: str) -> None:
         with reachable_cluster(dir) as cluster:
-            catalog = BackupCatalog(url, cluster)
+            catalog = BackupCatalog(url, cluster, tell=output.note)
             gone = {"deleted": name, "deleted_bytes": 0, "keeps_versions": False}
             with repeat.unless_gone(output, gone):
                 if output.asks(yes=yes) and name not in exact_names:

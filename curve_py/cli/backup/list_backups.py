@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from curve_py.backup.catalog import BackupCatalog, BackupPage
+from curve_py.backup.catalog import BackupCatalog, BackupInfo, BackupPage
 from curve_py.cli.backup.options import (
     KEEPS_VERSIONS,
     FromOption,
@@ -51,6 +51,13 @@ def run(
             page = catalog.page(volume, after=after, limit=limit or sys.maxsize)
         else:
             page = BackupPage(tuple(catalog.list(volume)), None)
+    is_shared = len({each.cluster_id for each in page.backups} - {""}) > 1
+
+    def writer(backup: BackupInfo) -> str:
+        if is_shared and backup.cluster_id:
+            return f", of {backup.cluster_name} ({backup.cluster_id[:8]})"
+        return ""
+
     output.table(
         asdict(page),
         ("backup", "taken", "state", "+#size", "#data", "#added"),
@@ -60,7 +67,8 @@ def run(
                 time_text(each.taken_at_ms),
                 each.state
                 + ", encrypted" * each.encrypted
-                + ", by a copy" * bool(each.copied_at_ms),
+                + ", by a copy" * bool(each.copied_at_ms)
+                + writer(each),
                 *map(format_size, (each.size_bytes, each.data_bytes, each.stored_bytes)),
             )
             for each in page.backups

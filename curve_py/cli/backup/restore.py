@@ -90,20 +90,32 @@ def run(
         )
     keep_buffers()
     output, url = Output(json), repository_url(url, dir)
-    asked, choice = backup, ""
-    if backup and "@" not in backup:
-        backup, choice = _newest(backup, url, dir)
-    if key_file:
-        _warn_if_plain(output, backup, url, dir)
+    asked = backup
+
+    def choose(cluster: Cluster | None) -> tuple[str, list[str]]:
+        is_volume = asked and "@" not in asked
+        chosen, notes = _newest(asked, url, cluster) if is_volume else (asked, [])
+        if key_file:
+            _warn_if_plain(output, chosen, url, dir)
+        return chosen, notes
+
     if file is None:
         check_running(ClusterDirectory(dir))
         with Cluster.connect(dir) as cluster:
+            backup, notes = choose(cluster)
 
             def restore() -> VolumeInfo:
-                if choice:
-                    output.note(choice)
+                for note in notes:
+                    output.note(note)
                 return cluster.backups().restore(
-                    backup, name, url, key_file=key_file, size=size, pool=pool, rate=rate
+                    backup,
+                    name,
+                    url,
+                    key_file=key_file,
+                    size=size,
+                    pool=pool,
+                    rate=rate,
+                    tell=output.warn,
                 )
 
             def traits(found: VolumeInfo) -> repeat.Traits:
@@ -125,10 +137,12 @@ def run(
         return
     from curve_py.backup.catalog import BackupCatalog  # the import would delay a volume
 
-    if choice:
-        output.note(choice)
     with reachable_cluster(dir) as witness, output.progress(of_bytes=True) as show:
-        skipped = BackupCatalog(url, witness, tell=output.note).restore_to_file(
+        backup, notes = choose(witness)
+        for note in notes:
+            output.note(note)
+        tell = output.warn if witness else output.note  # a foreign backup is told with --json too
+        skipped = BackupCatalog(url, witness, tell=tell).restore_to_file(
             backup,
             file,
             key_file=key_file,
@@ -152,14 +166,14 @@ def run(
         raise typer.Exit(_DAMAGED)
 
 
-def _newest(volume: str, url: str, directory: Path | None) -> tuple[str, str]:
-    """Returns the backup's unique name, and a sentence about it."""
+def _newest(volume: str, url: str, cluster: Cluster | None) -> tuple[str, list[str]]:
+    """Returns the backup's unique name, and sentences about the choice."""
     from curve_py.backup.catalog import BackupCatalog
 
-    with located(url, directory) as where:
-        found = BackupCatalog(where).newest(volume)
+    notes: list[str] = []
+    found = BackupCatalog(url, cluster, tell=notes.append).newest(volume)
     sentence = f"The newest complete backup is '{found.name}', of {time_text(found.taken_at_ms)}."
-    return f"{volume}@{found.backup_id}", sentence
+    return f"{found.name.partition('@')[0]}@{found.backup_id}", [sentence, *notes]
 
 
 def _warn_if_plain(output: Output, backup: str, url: str, directory: Path | None) -> None:

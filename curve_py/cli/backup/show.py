@@ -30,6 +30,7 @@ def run(
         ("name", backup.name),
         ("id", backup.backup_id),
         ("state", backup.state),
+        ("cluster", f"{backup.cluster_name} ({backup.cluster_id})" if backup.cluster_id else ""),
         ("snapshot taken", time_text(backup.taken_at_ms)),
         ("written", time_text(backup.written_at_ms)),
         (

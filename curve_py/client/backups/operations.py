@@ -6,6 +6,7 @@ The code for repositories is slow to import, so each operation imports it only w
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -111,13 +112,18 @@ def metadata_schedule() -> Operation[BackupPlan | None]:
 
 
 def restore(
-    backup: str, url: str, key_file: KeyFile, request: meta_pb2.LoadVolumeRequest
+    backup: str,
+    url: str,
+    key_file: KeyFile,
+    request: meta_pb2.LoadVolumeRequest,
+    tell: Callable[[str], None] | None = None,
 ) -> Operation[VolumeInfo]:
-    def look_up() -> None:
+    def look_up(call: Call) -> None:
         from curve_py.backup.keys import read_key
         from curve_py.backup.requests import restore_request
 
-        request.MergeFrom(restore_request(url, backup, None, read_key(key_file)))
+        key = read_key(key_file)
+        request.MergeFrom(restore_request(url, backup, None, key, call=call, tell=tell))
 
     def change_mark(transfer: TransferInfo, cluster: str) -> None:
         from curve_py.backup.repository import Repository
@@ -138,5 +144,5 @@ def restore(
 
     yield Rpc("PrepareWorker", pb.PrepareWorkerRequest())  # it starts during the look-up
     url = yield from locate(url)
-    yield Blocking(look_up)
+    yield Calling(look_up)
     return (yield from load(request, mark))

@@ -21,6 +21,7 @@ from curve_py.backup.catalog import BackupCatalog, BackupInfo
 from curve_py.backup.documents import Description, Manifest, checksum
 from curve_py.backup.location import is_name
 from curve_py.backup.named import Call
+from curve_py.backup.newest import Tell
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Repository
@@ -101,6 +102,11 @@ class Restore(NewClone):
     backup: shapes.Name
     url: Url
     rate: Rate = 0
+
+
+@dataclass(frozen=True, kw_only=True)
+class Restored(Volume):
+    notes: Sequence[str]  # say if the backup is of another cluster or an earlier volume
 
 
 class NewSchedule(shapes.Body):
@@ -190,6 +196,7 @@ class _Catalog(BackupCatalog):
     def __init__(self, access: Access, call: Call | None = None) -> None:
         self._repository: _Repository = _Repository(access)
         self._notes = ClusterNotes(self._repository, call)
+        self._call, self._tell = call, lambda sentence: None
 
     def listed(
         self, volume: str | VolumeInfo, text: str, names: Mapping[str, str], after: str, count: int
@@ -326,14 +333,17 @@ async def create_backup(
 
 @router.post("/backups/restore", status_code=201)
 @needs("LoadVolume")
-async def restore_backup(cluster: Cluster, credentials: Credentials, body: Restore) -> Volume:
+async def restore_backup(cluster: Cluster, credentials: Credentials, body: Restore) -> Restored:
     """Creates a volume from a backup, or from the newest complete one of a volume. It can be used
-    at once, while the task `load_id` loads it.
+    at once, while the task `load_id` loads it. `notes` say if the backup is another volume's.
     """
     request = transfer_operations.load_options(body.name, body.size, body.pool, body.rate)
     access = await access_to(cluster, await cluster.current_state(), body.url, credentials)
-    request.MergeFrom(await off_loop(lambda: _look_up(access, body.backup)))
-    return volume_of(await cluster.run(transfer_operations.load(request)))
+    call = blocking_call(cluster.client)
+    notes: list[str] = []
+    request.MergeFrom(await off_loop(lambda: _look_up(access, body.backup, call, notes.append)))
+    volume = volume_of(await cluster.run(transfer_operations.load(request)))
+    return shapes.extended(Restored, volume, notes=notes)
 
 
 @router.delete("/backups/{name}")
@@ -435,10 +445,10 @@ async def retry_task(cluster: Cluster, credentials: Credentials, task_id: TaskId
     return transfer_info(await cluster.client.call("RetryTransfer", request))
 
 
-def _look_up(access: Access, backup: str) -> LoadVolumeRequest:
-    if not is_name(access.url) and _Catalog(access).newest(backup).encrypted:
+def _look_up(access: Access, backup: str, call: Call, tell: Tell) -> LoadVolumeRequest:
+    if not is_name(access.url) and _Catalog(access, call).newest(backup).encrypted:
         raise InvalidError(
             f"Backup '{backup}' is encrypted, and its private key must not reach the cluster.",
             "Restore it with `curve backup restore --key-file FILE`.",
         )
-    return restore_request(access.url, backup, access.secrets)
+    return restore_request(access.url, backup, access.secrets, call=call, tell=tell)
