@@ -330,7 +330,7 @@ class _InDirectory:
         if not self.ignores_case:
             return name
         with contextlib.suppress(NotFoundError), self._about(prefix) as path:
-            return next((each for each in os.listdir(path) if are_twins(each, name)), name)  # noqa: PTH208
+            return next((each for each in os.listdir(path) if are_twins(each, name)), name)
         return name
 
     def get(self, key: str, offset: int = 0, size: int = 0) -> bytes:

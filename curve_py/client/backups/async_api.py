@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 
 from curve_py.client.backups import operations as backup_operations
@@ -46,13 +47,15 @@ class AsyncBackups:
         size: int | str | None = None,
         pool: str = "",
         rate: int | str = 0,
+        tell: Callable[[str], None] | None = None,
     ) -> VolumeInfo:
         """Creates the volume `name` from a backup, or from the newest one of a volume. It can be
         used at once, while the task `load_id` loads it. `rate` limits only the background load.
+        `tell`, or else the log, learns if the backup is of another cluster or an earlier volume.
         """
         options = transfer_operations.load_options(name, size, pool, rate)
         return await run_async(
-            self._client, backup_operations.restore(backup, url, key_file, options)
+            self._client, backup_operations.restore(backup, url, key_file, options, tell)
         )
 
     async def adopt(

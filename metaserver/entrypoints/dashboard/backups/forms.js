@@ -56,7 +56,7 @@ export const restore = (backup, repository) => ({
   async submit({ name }) {
     const created = await api.restore(exactName(backup), backup.url, name, repository);
     location.assign(volumeLink(created));
-    return `Restored ${backup.name} as ${name}.`;
+    return [`Restored ${backup.name} as ${name}.`, ...created.notes].join(" ");
   },
 });
 
