@@ -12,9 +12,12 @@ from typing import Any
 
 from curve_py.backup.layout import Backup
 from curve_py.backup.named import Call
+from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Repository, being_restored
 from curve_py.errors import CurveError, ForbiddenError
 from curve_py.proto import transfer_pb2 as pb
+
+_REMAINING_MAX = 8  # manifests that a deletion reads to find its volume's newest backup
 
 
 class ClusterNotes:
@@ -92,9 +95,35 @@ class ClusterNotes:
                     raise being_restored(backup, reader)
             freed_bytes = self._repository.delete(backups)
         with contextlib.suppress(CurveError):
-            names = [each.unique_name for each in backups]
-            self._update(intact=names, deleted=names)
+            if backups and self._call:
+                self._report_deletion(backups)
         return freed_bytes
+
+    def _report_deletion(self, backups: list[Backup]) -> None:
+        names, remaining = [each.unique_name for each in backups], []
+        with contextlib.suppress(CurveError):  # the cluster must learn of the deletion in any case
+            remaining = self._remaining(backups[0])
+        self._update(intact=names, deleted=names, deleted_name=backups[0].name, remaining=remaining)
+
+    def _remaining(self, deleted: Backup) -> list[pb.RemainingBackup]:
+        """The latest usable backups that may be of the same volume. The cluster chooses."""
+        kin = [
+            each
+            for each in self._repository.stored(deleted.volume)
+            if each.is_usable
+            and not (each.link and deleted.link and each.link.chain != deleted.link.chain)
+        ][-_REMAINING_MAX:]
+        manifests = in_order(self._repository.readable_manifest, kin)
+        return [
+            pb.RemainingBackup(
+                backup=backup.unique_name,
+                taken_at_ms=manifest.snapshot.taken_at_ms,
+                volume_uuid=manifest.snapshot.volume_uuid,
+                copied_at_ms=manifest.copied_at_ms,
+            )
+            for backup, manifest in zip(kin, manifests, strict=True)
+            if manifest
+        ]
 
     def _get(self, volume: str) -> pb.BackupNotes:
         request = pb.GetBackupNotesRequest(backups_of=volume)

@@ -7,13 +7,16 @@ from __future__ import annotations
 
 import contextlib
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
-from curve_py.backup.documents import Manifest
-from curve_py.backup.layout import Backup
-from curve_py.backup.named import Call
 from curve_py.errors import ForbiddenError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.types import volume_uuid
+
+if TYPE_CHECKING:  # the metaserver starts without the code for repositories
+    from curve_py.backup.documents import Manifest
+    from curve_py.backup.layout import Backup
+    from curve_py.backup.named import Call
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,18 +44,11 @@ class Asker:
         return volume_uuid(self.cluster.cluster_id, self.volume.id)
 
     def is_of_cluster(self, manifest: Manifest) -> bool:
-        """A cluster that is founded again repeats UUIDs, but not their times. A copy of a cluster
-        shares with its original only the backups from before the copy.
-        """
         cluster, snapshot = self.cluster, manifest.snapshot
         if cluster is None:
             return False
-        is_same_line = manifest.copied_at_ms == cluster.copied_at_ms
-        return (
-            snapshot.volume_uuid == volume_uuid(cluster.cluster_id, snapshot.volume_id)
-            and snapshot.taken_at_ms >= cluster.created_at_ms
-            and (is_same_line or snapshot.taken_at_ms <= cluster.copied_at_ms)
-        )
+        has_own_id = snapshot.volume_uuid == volume_uuid(cluster.cluster_id, snapshot.volume_id)
+        return has_own_id and is_in_history(cluster, snapshot.taken_at_ms, manifest.copied_at_ms)
 
     def is_of_volume(self, manifest: Manifest) -> bool:
         return manifest.snapshot.volume_uuid == self.volume_uuid and self.is_of_cluster(manifest)
@@ -67,6 +63,14 @@ class Asker:
         if self.volume and not self.is_of_volume(manifest):
             return f"{subject} is of an earlier volume than the present '{self.volume.name}'."
         return ""
+
+
+def is_in_history(cluster: meta_pb2.ClusterInfo, taken_at_ms: int, copied_at_ms: int) -> bool:
+    """Whether a backup with the cluster's ids is the cluster's. A cluster that is founded again
+    repeats ids, and a copy shares with its original only the backups from before the copy.
+    """
+    is_shared = copied_at_ms == cluster.copied_at_ms or taken_at_ms <= cluster.copied_at_ms
+    return is_shared and taken_at_ms >= cluster.created_at_ms
 
 
 def writer_text(manifest: Manifest) -> str:

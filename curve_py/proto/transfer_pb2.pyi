@@ -304,7 +304,7 @@ class GetBackupNotesRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., backups_of: _Optional[str] = ...) -> None: ...
 
 class UpdateBackupNotesRequest(_message.Message):
-    __slots__ = ("header", "url", "damaged", "intact", "deleting", "spared", "deleted")
+    __slots__ = ("header", "url", "damaged", "intact", "deleting", "spared", "deleted", "deleted_name", "remaining")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     URL_FIELD_NUMBER: _ClassVar[int]
     DAMAGED_FIELD_NUMBER: _ClassVar[int]
@@ -312,6 +312,8 @@ class UpdateBackupNotesRequest(_message.Message):
     DELETING_FIELD_NUMBER: _ClassVar[int]
     SPARED_FIELD_NUMBER: _ClassVar[int]
     DELETED_FIELD_NUMBER: _ClassVar[int]
+    DELETED_NAME_FIELD_NUMBER: _ClassVar[int]
+    REMAINING_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     url: str
     damaged: _containers.RepeatedCompositeFieldContainer[DamagedBackup]
@@ -319,7 +321,21 @@ class UpdateBackupNotesRequest(_message.Message):
     deleting: _containers.RepeatedScalarFieldContainer[str]
     spared: _containers.RepeatedScalarFieldContainer[str]
     deleted: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., url: _Optional[str] = ..., damaged: _Optional[_Iterable[_Union[DamagedBackup, _Mapping]]] = ..., intact: _Optional[_Iterable[str]] = ..., deleting: _Optional[_Iterable[str]] = ..., spared: _Optional[_Iterable[str]] = ..., deleted: _Optional[_Iterable[str]] = ...) -> None: ...
+    deleted_name: str
+    remaining: _containers.RepeatedCompositeFieldContainer[RemainingBackup]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., url: _Optional[str] = ..., damaged: _Optional[_Iterable[_Union[DamagedBackup, _Mapping]]] = ..., intact: _Optional[_Iterable[str]] = ..., deleting: _Optional[_Iterable[str]] = ..., spared: _Optional[_Iterable[str]] = ..., deleted: _Optional[_Iterable[str]] = ..., deleted_name: _Optional[str] = ..., remaining: _Optional[_Iterable[_Union[RemainingBackup, _Mapping]]] = ...) -> None: ...
+
+class RemainingBackup(_message.Message):
+    __slots__ = ("backup", "taken_at_ms", "volume_uuid", "copied_at_ms")
+    BACKUP_FIELD_NUMBER: _ClassVar[int]
+    TAKEN_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_UUID_FIELD_NUMBER: _ClassVar[int]
+    COPIED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    backup: str
+    taken_at_ms: int
+    volume_uuid: str
+    copied_at_ms: int
+    def __init__(self, backup: _Optional[str] = ..., taken_at_ms: _Optional[int] = ..., volume_uuid: _Optional[str] = ..., copied_at_ms: _Optional[int] = ...) -> None: ...
 
 class RenewBackupClaimRequest(_message.Message):
     __slots__ = ("header", "transfer_id", "place", "found_tokens")

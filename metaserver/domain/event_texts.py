@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from curve_py.durations import format_duration
 from metaserver.domain.state import MetaState
 from metaserver.features.snapshots.records import Schedule
+from metaserver.features.transfers.records import Remote
 
 TIME_WAS_OVER = "Its time was over."
 
@@ -45,4 +46,10 @@ def changes(record: Any, changed: Container[str]) -> str:
 
 def schedule_text(schedule: Schedule) -> str:
     every = f"{schedule.name} every {format_duration(schedule.every_seconds)}"
-    return f"{every} to {schedule.backup.place}" if schedule.backup else every
+    if schedule.backup is None:
+        return every
+    return f"{every} {backups_text(schedule.backup, schedule.keep)}"
+
+
+def backups_text(remote: Remote, snapshots_kept: int) -> str:
+    return f"to {remote.place}, keep backups {remote.keep or snapshots_kept}"

@@ -93,6 +93,8 @@ def test_a_policy_backs_up_finds_damage_and_recovers(cluster, tmp_path):
     policies, send = root.policies(), cluster.api(cluster.client("web", "admin"))
     create = "policy create nightly -l env=prod --cron @yearly --time-zone europe/berlin --keep 1"
     cluster.curve(*create.split(), "--backup-to=offsite", "--verify-every=1s")
+    [created] = root.events("policy.create", limit=1).events
+    assert created.detail.endswith("keep 1, to offsite, keep backups 1")
     root.volumes().create("db", MIB, labels={"env": "prod"})
     with root.volumes().open("db") as volume:
         volume.write(0, data := os.urandom(MIB))
@@ -132,6 +134,38 @@ def test_a_policy_backs_up_finds_damage_and_recovers(cluster, tmp_path):
     assert (listed["state"], listed["backup_at_ms"]) == ("unprotected", row().snapshot_at_ms)
     catalog.delete(kept.name)
     assert not row().backup_at_ms
+
+
+def test_the_newest_remaining_backup_of_the_same_volume_counts(cluster, tmp_path):
+    url, root = str(tmp_path), cluster.root
+
+    def back_up(name):
+        [snapshot] = root.snapshots().create(name)
+        root.transfers().wait(root.backups().create(name, url).task_id)
+        return snapshot.created_at_ms
+
+    def backup_at_ms():
+        return next(root.policies().protection("reused")).backup_at_ms
+
+    root.volumes().create("reused", MIB)
+    back_up("reused@earlier")
+    root.volumes().rename("reused", "former")
+    root.volumes().create("reused", MIB)
+    send = cluster.api(cluster.client("restorer", "admin"))
+    restored = send("POST /backups/restore", {"backup": "reused", "url": url, "name": "back"})
+    [note] = restored.json()["notes"]
+    assert note == "Backup 'reused@earlier' is of an earlier volume than the present 'reused'."
+    root.transfers().wait(restored.json()["load_id"])
+
+    first_ms, second_ms = back_up("reused@1"), back_up("reused@2")
+    assert backup_at_ms() == second_ms
+    catalog = BackupCatalog(url, root)
+    catalog.delete("reused@2")
+    assert backup_at_ms() == first_ms
+    [event] = root.events("backup.delete", limit=1).events
+    assert (event.subject, event.detail.split()[-1]) == ("reused@2", f"file://{url}")
+    catalog.delete("reused@1")
+    assert not backup_at_ms()
 
 
 def test_a_revoked_keys_backups_wait_for_an_admin(cluster, tmp_path):

@@ -8,13 +8,18 @@ from __future__ import annotations
 
 import contextlib
 import secrets
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
 from curve_py import clock
+from curve_py.backup.ownership import is_in_history
 from curve_py.errors import ConflictError
+from curve_py.proto.meta_pb2 import ClusterInfo
+from curve_py.proto.transfer_pb2 import RemainingBackup
 from curve_py.service.incarnation import Incarnation
+from curve_py.types import volume_uuid
+from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.snapshot_index import By
 from metaserver.features.backups.commands.notes import (
     ForgetBackup,
@@ -22,6 +27,7 @@ from metaserver.features.backups.commands.notes import (
     RenewBackupClaim,
 )
 from metaserver.features.transfers.records import DamagedBackup
+from metaserver.features.volumes.records import LastBackup
 from metaserver.service.acting_key import is_visible
 from metaserver.service.replicator import Replicator
 
@@ -112,13 +118,33 @@ class BackupNotes:
         self._deleting = dict([e for e in self._deleting.items() if e[1] > now][-_DELETING_MAX:])
         return needed
 
-    async def forget(self, deleted: Collection[str]) -> None:
-        """A deleted backup no longer counts as the newest of its volume."""
+    async def forget(self, deleted: Collection[str], remaining: Sequence[RemainingBackup]) -> None:
+        """A deleted backup no longer counts as the newest of its volume, but a remaining one."""
         state = self._replicator.state
         for backup in deleted:
             for volume_id in sorted(state.snapshots.find(By.LAST_BACKUP, backup)):
                 if is_visible(state, volume_id):
-                    await self._replicator.submit(ForgetBackup(volume_id, backup))
+                    newest = self._newest_of(volume_id, remaining)
+                    await self._replicator.submit(ForgetBackup(volume_id, backup, newest=newest))
+
+    def _newest_of(self, volume_id: int, backups: Sequence[RemainingBackup]) -> LastBackup | None:
+        state, copied_at_ms = self._replicator.state, self.incarnation().copied_at_ms
+        if state.log_version < LOG_0_7 or state.cluster is None:
+            return None
+        cluster = ClusterInfo(
+            cluster_id=state.cluster.cluster_id,
+            created_at_ms=state.cluster.created_at_ms,
+            copied_at_ms=copied_at_ms,
+        )
+        uuid = volume_uuid(cluster.cluster_id, volume_id)
+        own = [
+            LastBackup(each.taken_at_ms, each.backup)
+            for each in backups
+            if each.volume_uuid == uuid
+            and is_in_history(cluster, each.taken_at_ms, each.copied_at_ms)
+            and each.backup not in self.damaged()
+        ]
+        return max(own, key=lambda each: each.taken_at_ms, default=None)
 
     def spare(self, url: str, backups: Collection[str]) -> None:
         for backup in backups:

@@ -164,6 +164,8 @@ class BackupCalls(Calls):
         self, request: pb.UpdateBackupNotesRequest, _: Any
     ) -> pb.BackupNotes:
         names = [*request.deleting, *(n for e in request.damaged for n in (e.backup, e.name))]
+        names += [*request.deleted, *(each.backup for each in request.remaining)]
+        names += [request.deleted_name] if request.deleted_name else []
         if len(request.url) > URL_CHARACTERS_MAX or not all(map(_BACKUP.fullmatch, names)):
             raise InvalidError(
                 f"A backup is named VOLUME@ID, at a URL of at most {URL_CHARACTERS_MAX} characters."
@@ -177,7 +179,11 @@ class BackupCalls(Calls):
             if (volume := _volume_of(state, e)) and is_visible(state, volume.volume_id)
         ]
         await notes.note((), set(request.intact))
-        await notes.forget(request.deleted)
+        await notes.forget(request.deleted, request.remaining)
+        if request.deleted:
+            name, place = request.deleted_name or request.deleted[0], request.url.partition("?")[0]
+            detail = f"{request.deleted[0]} from {place}"
+            await record_change(self._replicator, Text("backup.delete", name, detail))
         for start in range(0, len(damaged), _NOTED_AT_ONCE):
             await notes.note(damaged[start : start + _NOTED_AT_ONCE], ())
         return pb.BackupNotes(

@@ -66,7 +66,7 @@ class Trashed:
 
 @dataclass(frozen=True, slots=True)
 class LastBackup:
-    """The newest backup of a volume. Both fields are empty once that is deleted."""
+    """The newest backup of a volume. Both fields are empty if none is known to remain."""
 
     taken_at_ms: int = 0  # of its snapshot
     backup: str = ""  # VOLUME@ID; a worker before version 0.4.0 reports none

@@ -9,7 +9,7 @@ from curve_py.service.incarnation import Incarnation
 from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text
-from metaserver.domain.log_version import LOG_0_3, LOG_0_4, since
+from metaserver.domain.log_version import LOG_0_3, LOG_0_4, LOG_0_7, since
 from metaserver.domain.results import Done
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING, VOLUME_ID
@@ -71,11 +71,13 @@ def renew_claim(state: MetaState, command: RenewBackupClaim) -> Done:
 
 
 @since(LOG_0_4)
+@since(LOG_0_7, "newest")
 @dataclass(frozen=True, slots=True)
 class ForgetBackup(Command[Done]):
     volume_id: int
     backup: str  # VOLUME@ID
     request_id: bytes = b""
+    newest: LastBackup | None = None  # of those that remain
 
 
 @handles(ForgetBackup, VOLUME_ID, fates.TASKS, QUIET)
@@ -83,6 +85,6 @@ def forget_backup(state: MetaState, command: ForgetBackup) -> Done:
     volume = state.volumes.get(command.volume_id)
     if not (volume and volume.last_backup and volume.last_backup.backup == command.backup):
         return Done(changed=False)
-    state.put_volume(replace(volume, last_backup=LastBackup()))
+    state.put_volume(replace(volume, last_backup=command.newest or LastBackup()))
     state.next_version()
     return Done(changed=True)

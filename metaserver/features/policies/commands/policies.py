@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from curve_py.durations import format_duration
 from metaserver.domain import fates, policies, schedules
 from metaserver.domain.command import QUIET, Command, handles
-from metaserver.domain.event_texts import Text, joined
+from metaserver.domain.event_texts import Text, backups_text, joined
 from metaserver.domain.key_scope import is_revoked
 from metaserver.domain.log_version import LOG_0_4, LOG_0_5, since
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
@@ -49,7 +49,8 @@ def _set(_: MetaState, command: SetPolicy) -> Text:
         *(f"namespace {each}" for each in chosen.namespaces),
         *chosen.labels,
         policy.cron or f"every {format_duration(policy.every_seconds)}",
-        f"to {policy.backup.place}" if policy.backup else "",
+        f"keep {policy.keep}",
+        backups_text(policy.backup, policy.keep) if policy.backup else "",
     )
     return Text("policy.update" if policy.revision else "policy.create", policy.name, detail)
 
