@@ -31,7 +31,12 @@ class ClusterNotes:
         if not (damaged or intact):
             return True
         messages = [
-            pb.DamagedBackup(backup=each.unique_name, name=each.name, marked=marked)
+            pb.DamagedBackup(
+                backup=each.unique_name,
+                name=each.name,
+                marked=marked,
+                chain=each.link.chain if each.link else "",
+            )
             for each, marked in damaged.items()
         ]
         noted = self._update(damaged=messages, intact=intact) or pb.BackupNotes()

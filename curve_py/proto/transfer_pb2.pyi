@@ -262,16 +262,18 @@ class OverdueBackup(_message.Message):
     def __init__(self, volume_name: _Optional[str] = ..., schedule: _Optional[str] = ..., backed_up_at_ms: _Optional[int] = ...) -> None: ...
 
 class DamagedBackup(_message.Message):
-    __slots__ = ("backup", "name", "url", "marked")
+    __slots__ = ("backup", "name", "url", "marked", "chain")
     BACKUP_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     URL_FIELD_NUMBER: _ClassVar[int]
     MARKED_FIELD_NUMBER: _ClassVar[int]
+    CHAIN_FIELD_NUMBER: _ClassVar[int]
     backup: str
     name: str
     url: str
     marked: bool
-    def __init__(self, backup: _Optional[str] = ..., name: _Optional[str] = ..., url: _Optional[str] = ..., marked: _Optional[bool] = ...) -> None: ...
+    chain: str
+    def __init__(self, backup: _Optional[str] = ..., name: _Optional[str] = ..., url: _Optional[str] = ..., marked: _Optional[bool] = ..., chain: _Optional[str] = ...) -> None: ...
 
 class BackupRestore(_message.Message):
     __slots__ = ("backup", "reader", "ended")

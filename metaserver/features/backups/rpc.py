@@ -19,10 +19,11 @@ import zstandard
 
 from curve_py import clock
 from curve_py.access.key import Role
+from curve_py.backup.links import chain_of_volume
 from curve_py.errors import BusyError, ConflictError, InvalidError
 from curve_py.proto import keys_pb2
 from curve_py.proto import transfer_pb2 as pb
-from curve_py.types import POLICY_MARK, URL_CHARACTERS_MAX
+from curve_py.types import POLICY_MARK, URL_CHARACTERS_MAX, volume_uuid
 from metaserver.adapters.sealing import seal_host_keys
 from metaserver.api.conditions import safe_remotes
 from metaserver.api.convert import check_reference, request_id_of
@@ -218,10 +219,14 @@ def _volume_of(state: MetaState, damaged: pb.DamagedBackup) -> Volume | None:
     """The two names differ after a rename. A limited key may speak only of its own directories."""
     volume = damaged.name.partition("@")[0]
     directory = damaged.backup.partition("@")[0]
-    if volume != directory and own_pool():
-        return state.find_volume(directory, 0)
     # A snapshot outlives its volume, and can still be the base of a backup.
-    return state.find_volume(volume, 0) or state.find_volume(damaged.name, 0)
+    names = [directory] if volume != directory and own_pool() else [volume, damaged.name]
+    assert state.cluster is not None
+    for found in filter(None, (state.find_volume(name, 0) for name in names)):
+        volume_id = found.snapshot.volume_id if found.snapshot else found.volume_id
+        if damaged.chain in ("", chain_of_volume(volume_uuid(state.cluster.cluster_id, volume_id))):
+            return found
+    return None
 
 
 def _restore_message(state: MetaState, restore: Restore) -> pb.BackupRestore:

@@ -8,6 +8,9 @@ from harness.commands.core import snapshot as saved
 from harness.commands.snapshots import World
 
 from curve_py.access.key import Role
+from curve_py.backup.links import chain_of_volume
+from curve_py.proto import meta_pb2
+from curve_py.proto.transfer_pb2 import DamagedBackup, UpdateBackupNotesRequest
 from metaserver.domain.key_scope import has_lost_pool
 from metaserver.domain.log_version import LOG_0_6, LOG_0_7
 from metaserver.domain.pool_names import check_name_is_free
@@ -114,3 +117,13 @@ def test_adopting_a_volume_leaves_the_backups_of_an_earlier_one_paused():
     world.run(RevokeKey(b"", 30, "ada"))
     world.run(AdoptBackups(b"", Owner(), "data"))
     assert [order.volume_id for order, _ in orphans(world.state, [])] == [earlier.volume_id]
+
+
+async def test_a_damaged_backup_counts_only_against_its_own_volume(cluster):
+    await cluster.ready()
+    request = meta_pb2.CreateVolumeRequest(name="db", size_bytes=1 << 20)
+    volume = await cluster.call("CreateVolume", request)
+    for uuid, count in (("of an earlier volume", 0), (volume.uuid, 1)):
+        damaged = DamagedBackup(backup="db@1", name="db@s", chain=chain_of_volume(uuid))
+        update = UpdateBackupNotesRequest(url="file:///b", damaged=[damaged])
+        assert len((await cluster.call("UpdateBackupNotes", update)).damaged) == count
