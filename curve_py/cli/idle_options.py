@@ -53,6 +53,12 @@ IDLE = (
         "with `off`, which ends the maintenance at once",
     ),
     Idle(
+        ("host remove",),
+        ("accept_loss",),
+        lambda v: not v["lost"],
+        "without --lost, because no store is given up then",
+    ),
+    Idle(
         ("copyset recover",),
         ("keep",),
         lambda v: not v["accept_loss"],

@@ -1,7 +1,8 @@
 """Takes stores and whole hosts out of the cluster. It needs no access to those hosts.
 
 Invariants: a refusal leaves the cluster as it was. A store is given up as lost only if that loses
-no acknowledged write. Every step can be repeated. Blocks (network), as long as replicas move.
+no acknowledged write, or with consent. Every step can be repeated. Blocks (network), as long as
+replicas move.
 """
 
 from __future__ import annotations
@@ -32,12 +33,14 @@ from curve_py.volume_map import split_address
 
 _POLL_SECONDS = 0.5
 _REPORT_SECONDS = 15.0
+_RECOVERY_SECONDS = 60.0
 
 
 @dataclass(frozen=True, slots=True)
 class Consent:
     lost: bool = False  # servers that are not up are given up
     accept_risk: bool = False  # replicas may come to share a failure domain
+    accept_loss: bool = False  # also stores that may have the only copy of some writes
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,9 +62,16 @@ def settled_stores(cluster: Cluster) -> list[ChunkserverInfo]:
 
 
 def retire_stores(
-    cluster: Cluster, store_ids: Collection[str], consent: Consent, note: Callable[[str], None]
+    cluster: Cluster,
+    store_ids: Collection[str],
+    consent: Consent,
+    note: Callable[[str], None],
+    loss_remedy: str = "",
 ) -> None:
-    """Drains and removes those that are up, and gives up the others. Raises CurveError."""
+    """Drains and removes those that are up, and gives up the others. Raises CurveError.
+
+    `loss_remedy` says how to consent to a loss, if the calling command has a way of its own.
+    """
     stores = [s for s in settled_stores(cluster) if s.store_id in store_ids]
     running = [s for s in stores if s.state == "up" and s.life != "removed"]
     silent = [s for s in stores if s not in running]
@@ -71,20 +81,42 @@ def retire_stores(
                 f"The chunkserver {store.name} is {store.state}, and holds replicas.",
                 "Start it, so that they can move away. If it is gone for good, give --lost.",
             )
-    check_dispensable(cluster, [store.store_id for store in silent])
+    silent_ids = [store.store_id for store in silent]
+    if not consent.accept_loss:
+        check_dispensable(cluster, silent_ids, loss_remedy)
+    elif lines := cluster.assess_loss(store_ids=silent_ids).lines():
+        note(" ".join(["These may lose acknowledged writes, and their attachments end.", *lines]))
     _drain_all(cluster, running, consent.accept_risk, note)
     for store in silent:
-        cluster.remove_chunkserver(store.store_id, lost=consent.lost)
+        cluster.remove_chunkserver(
+            store.store_id, lost=consent.lost, accept_loss=consent.accept_loss
+        )
+    if consent.accept_loss:
+        _recover_without(cluster, set(silent_ids), note)
     for store in running:
         await_empty(cluster, store.store_id, note)
         cluster.remove_chunkserver(store.store_id)
 
 
-def check_dispensable(cluster: Cluster, store_ids: Collection[str]) -> None:
+def _recover_without(cluster: Cluster, store_ids: set[str], note: Callable[[str], None]) -> None:
+    """Forces only those copysets to go on that these stores have left without a majority."""
+    stuck = cluster.recover_copysets()
+    named = [each.copyset_id for each in stuck if store_ids.intersection(each.lost_store_ids)]
+    if not named:
+        return
+    cluster.recover_copysets(named, accept_loss=True)
+    for _ in clock.attempts(_RECOVERY_SECONDS, _POLL_SECONDS):
+        if not cluster.recover_copysets(named):
+            note(f"{len(named)} copysets go on with what was left of them.")
+            return
+    note("Some copysets have not gone on yet. `curve copyset recover` says what they wait for.")
+
+
+def check_dispensable(cluster: Cluster, store_ids: Collection[str], remedy: str = "") -> None:
     """Raises ConflictError if these stores may hold the only copy of acknowledged writes."""
     if store_ids and (loss := cluster.assess_loss(store_ids=list(store_ids))).copyset_count:
         error = loss.refusal(store_ids)
-        raise ConflictError(error.message, f"{error.remedy} Then repeat this command.")
+        raise ConflictError(error.message, remedy or f"{error.remedy} Then repeat this command.")
 
 
 def await_empty(cluster: Cluster, store_id: str, note: Callable[[str], None]) -> None:
@@ -173,7 +205,8 @@ def remove_host(
         check_metaserver_can_go(cluster, member.node_id)
     for node, roles in () if consent.accept_risk else services.items():
         check_replaceable(cluster, node, roles)
-    retire_stores(cluster, [store.store_id for store in stores], consent, note)
+    remedy = "Start the chunkservers that are down. If their data is gone, add --accept-loss."
+    retire_stores(cluster, [store.store_id for store in stores], consent, note, remedy)
     if not consent.lost:  # The drain may have taken hours.
         in_use = retiring_uses.uses_of(cluster, nodes)
         retiring_uses.check_unused(name, in_use, has_gateway=has_gateway)

@@ -21,6 +21,14 @@ def run(
     name: Annotated[str, typer.Argument(help="The host's name, or its IP address.")],
     lost: LostOption = False,
     accept_risk: AcceptRiskOption = False,
+    accept_loss: Annotated[
+        bool,
+        typer.Option(
+            "--accept-loss",
+            help="With --lost: also give up writes of which it may have the only copy, and let "
+            "their copysets go on.",
+        ),
+    ] = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
     yes: YesOption = False,
@@ -33,7 +41,7 @@ def run(
 
     output = Output(json)
     with Cluster.connect(dir) as cluster:
-        consent = retiring.Consent(lost, accept_risk)
+        consent = retiring.Consent(lost, accept_risk, accept_loss)
         confirm = partial(output.confirm, giving_up(f"host {name}"), yes=yes or not lost)
         removed = retiring.remove_host(cluster, name, consent, output.note, confirm)
         forget_removed(cluster, ClusterDirectory(dir), removed.store_ids)
