@@ -30,6 +30,7 @@ VOLUME_BYTES_MAX = (2**32 - STRIPE_COUNT_MAX) * CHUNK_BYTES
 NAME_CHARACTERS_MAX = 128
 NODE_CHARACTERS_MAX = 253  # a node's name in Kubernetes; CSI and the kubelet allow ids of 256 bytes
 REPAIR_LABEL = "curve.repair"  # the record of a volume's latest repair (rules/repairs.py)
+LOSS_LABEL = "curve.loss"  # a volume's loss of data, until the upgrade to 0.7.0 is complete
 LABELS_MAX = 64
 LABELS_CHARACTERS_MAX = 16 * 1024
 CLAIM_LABEL = "kubernetes.claim"  # NAMESPACE/NAME; the CSI driver sets it

@@ -44,6 +44,7 @@ from curve_py.linux.mount_table import Mount, mounts_apart_from, mounts_at
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.volumes import AttachMode
+from curve_py.rules.data_loss import loss_problem
 from curve_py.service.meta_client import AsyncMetaClient
 
 _log = logging.getLogger(__name__)
@@ -52,6 +53,7 @@ _REGISTER_SECONDS = 600.0
 _RETRY_SECONDS = 2.0
 _INFO_SECONDS = 5.0
 _AGENT_SECONDS = 2.0
+_LOSS_SECONDS = 2.0
 _Rpc = csi.NodeServiceCapability.RPC
 _CAPABILITIES = (
     _Rpc.STAGE_UNSTAGE_VOLUME,
@@ -274,14 +276,30 @@ class Node(NodeServicer):
         _need(request.volume_id, "volume_id")
         _need(request.volume_path, "volume_path")
         path = await self._volume_path(request.volume_path)
-        if share := parse_share_handle(request.volume_id):
-            response, fault = await self._share_stats(share, path)
+        handle = parse_share_handle(request.volume_id) or _handle_of(request.volume_id)
+        if isinstance(handle, ShareHandle):
+            response, fault = await self._share_stats(handle, path)
         else:
-            response, fault = await self._device_stats(_handle_of(request.volume_id), path)
+            response, fault = await self._device_stats(handle, path)
+        condition = response.volume_condition
         if fault:
-            response.volume_condition.abnormal = True
-            response.volume_condition.message = fault.condition
+            condition.abnormal, condition.message = True, fault.condition
+        if loss := await self._loss_of(handle):
+            condition.message = f"{condition.message} {loss}" if condition.abnormal else loss
+            condition.abnormal = True
         return response
+
+    async def _loss_of(self, handle: Handle | ShareHandle) -> str:
+        """Empty if the volume has lost no data, or if no metaserver answers in time."""
+        request = pb.GetVolumeRequest(volume_id=handle.volume_id)
+        try:
+            volume: pb.Volume = await self._client.call("GetVolume", request, _LOSS_SECONDS)
+        except CurveError as error:
+            _log.debug("a volume's losses are unknown", extra={"error": str(error)})
+            return ""
+        if volume.uuid != handle.uuid or not volume.lost_at_ms:
+            return ""
+        return f"The volume has lost data. {loss_problem(volume.name, volume.lost_at_ms)}"
 
     async def _share_stats(
         self, handle: ShareHandle, path: str

@@ -189,6 +189,7 @@ _GROUPS = {
             "resize": "volume.resize",
             "rename": "volume.rename",
             "label": "volume.label",
+            "acknowledge-loss": "volume.acknowledge_loss",
             "sector-size": "volume.sector_size",
             "qos": "volume.qos",
             "delete": "volume.delete",

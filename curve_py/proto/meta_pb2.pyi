@@ -336,7 +336,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class ClusterStatus(_message.Message):
-    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "near_limits", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "copies", "stalls", "long_migrations", "troubled_mirrors", "store_lags", "log_awaits_enable", "clock_doubt", "losses", "operator_report", "policy_troubles", "device_troubles", "silent_exporters", "crash_loops", "former_metaserver_count", "shared_disks", "clock_skews", "unreadable", "metadata_copy_trouble")
+    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "near_limits", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "copies", "stalls", "long_migrations", "troubled_mirrors", "store_lags", "log_awaits_enable", "clock_doubt", "losses", "operator_report", "policy_troubles", "device_troubles", "silent_exporters", "crash_loops", "former_metaserver_count", "shared_disks", "clock_skews", "unreadable", "metadata_copy_trouble", "data_losses")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     CHUNKSERVERS_FIELD_NUMBER: _ClassVar[int]
@@ -381,6 +381,7 @@ class ClusterStatus(_message.Message):
     CLOCK_SKEWS_FIELD_NUMBER: _ClassVar[int]
     UNREADABLE_FIELD_NUMBER: _ClassVar[int]
     METADATA_COPY_TROUBLE_FIELD_NUMBER: _ClassVar[int]
+    DATA_LOSSES_FIELD_NUMBER: _ClassVar[int]
     cluster: ClusterInfo
     leader: NodeStatus
     chunkservers: _containers.RepeatedCompositeFieldContainer[Chunkserver]
@@ -425,7 +426,23 @@ class ClusterStatus(_message.Message):
     clock_skews: _containers.RepeatedCompositeFieldContainer[_health_pb2.ClockSkew]
     unreadable: _containers.RepeatedCompositeFieldContainer[UnreadableSectors]
     metadata_copy_trouble: str
-    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., near_limits: _Optional[_Iterable[_Union[NearLimit, _Mapping]]] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ..., stalls: _Optional[_Iterable[_Union[VolumeStall, _Mapping]]] = ..., long_migrations: _Optional[_Iterable[str]] = ..., troubled_mirrors: _Optional[_Iterable[_Union[_mirror_pb2.Mirror, _Mapping]]] = ..., store_lags: _Optional[_Iterable[_Union[_health_pb2.StoreLag, _Mapping]]] = ..., log_awaits_enable: _Optional[bool] = ..., clock_doubt: _Optional[str] = ..., losses: _Optional[_Union[LossSummary, _Mapping]] = ..., operator_report: _Optional[_Union[_health_pb2.OperatorReport, _Mapping]] = ..., policy_troubles: _Optional[_Iterable[_Union[_policy_pb2.PolicyTrouble, _Mapping]]] = ..., device_troubles: _Optional[_Iterable[_Union[_health_pb2.DeviceTrouble, _Mapping]]] = ..., silent_exporters: _Optional[_Iterable[_Union[_health_pb2.SilentExporter, _Mapping]]] = ..., crash_loops: _Optional[_Iterable[_Union[_health_pb2.CrashLoop, _Mapping]]] = ..., former_metaserver_count: _Optional[int] = ..., shared_disks: _Optional[_Iterable[_Union[SharedDisks, _Mapping]]] = ..., clock_skews: _Optional[_Iterable[_Union[_health_pb2.ClockSkew, _Mapping]]] = ..., unreadable: _Optional[_Iterable[_Union[UnreadableSectors, _Mapping]]] = ..., metadata_copy_trouble: _Optional[str] = ...) -> None: ...
+    data_losses: DataLosses
+    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., near_limits: _Optional[_Iterable[_Union[NearLimit, _Mapping]]] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ..., stalls: _Optional[_Iterable[_Union[VolumeStall, _Mapping]]] = ..., long_migrations: _Optional[_Iterable[str]] = ..., troubled_mirrors: _Optional[_Iterable[_Union[_mirror_pb2.Mirror, _Mapping]]] = ..., store_lags: _Optional[_Iterable[_Union[_health_pb2.StoreLag, _Mapping]]] = ..., log_awaits_enable: _Optional[bool] = ..., clock_doubt: _Optional[str] = ..., losses: _Optional[_Union[LossSummary, _Mapping]] = ..., operator_report: _Optional[_Union[_health_pb2.OperatorReport, _Mapping]] = ..., policy_troubles: _Optional[_Iterable[_Union[_policy_pb2.PolicyTrouble, _Mapping]]] = ..., device_troubles: _Optional[_Iterable[_Union[_health_pb2.DeviceTrouble, _Mapping]]] = ..., silent_exporters: _Optional[_Iterable[_Union[_health_pb2.SilentExporter, _Mapping]]] = ..., crash_loops: _Optional[_Iterable[_Union[_health_pb2.CrashLoop, _Mapping]]] = ..., former_metaserver_count: _Optional[int] = ..., shared_disks: _Optional[_Iterable[_Union[SharedDisks, _Mapping]]] = ..., clock_skews: _Optional[_Iterable[_Union[_health_pb2.ClockSkew, _Mapping]]] = ..., unreadable: _Optional[_Iterable[_Union[UnreadableSectors, _Mapping]]] = ..., metadata_copy_trouble: _Optional[str] = ..., data_losses: _Optional[_Union[DataLosses, _Mapping]] = ...) -> None: ...
+
+class DataLosses(_message.Message):
+    __slots__ = ("volumes", "count")
+    class Entry(_message.Message):
+        __slots__ = ("name", "lost_at_ms")
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        LOST_AT_MS_FIELD_NUMBER: _ClassVar[int]
+        name: str
+        lost_at_ms: int
+        def __init__(self, name: _Optional[str] = ..., lost_at_ms: _Optional[int] = ...) -> None: ...
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    volumes: _containers.RepeatedCompositeFieldContainer[DataLosses.Entry]
+    count: int
+    def __init__(self, volumes: _Optional[_Iterable[_Union[DataLosses.Entry, _Mapping]]] = ..., count: _Optional[int] = ...) -> None: ...
 
 class UnreadableSectors(_message.Message):
     __slots__ = ("name", "is_snapshot", "is_hidden", "is_trashed", "lost", "ranges", "awaited_store_ids", "heir_id")
@@ -1307,7 +1324,7 @@ class Publication(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., single_node: _Optional[bool] = ..., published_at_ms: _Optional[int] = ..., host_nqn: _Optional[str] = ...) -> None: ...
 
 class Volume(_message.Message):
-    __slots__ = ("id", "name", "pool_id", "pool_name", "size_bytes", "stripe_unit_bytes", "stripe_count", "placement_id", "created_at_ms", "version", "attachments", "uuid", "labels", "content", "publications", "region_chunks", "is_share", "is_exported", "is_snapshot", "source_name", "source_id", "flattening", "snapshot_count", "schedules", "load_id", "qos", "copyset_count", "sector_bytes", "mirror", "is_standby", "was_loaded", "move_id", "moving_to", "policy_schedules", "origin", "trash_name")
+    __slots__ = ("id", "name", "pool_id", "pool_name", "size_bytes", "stripe_unit_bytes", "stripe_count", "placement_id", "created_at_ms", "version", "attachments", "uuid", "labels", "content", "publications", "region_chunks", "is_share", "is_exported", "is_snapshot", "source_name", "source_id", "flattening", "snapshot_count", "schedules", "load_id", "qos", "copyset_count", "sector_bytes", "mirror", "is_standby", "was_loaded", "move_id", "moving_to", "lost_at_ms", "policy_schedules", "origin", "trash_name")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1348,6 +1365,7 @@ class Volume(_message.Message):
     WAS_LOADED_FIELD_NUMBER: _ClassVar[int]
     MOVE_ID_FIELD_NUMBER: _ClassVar[int]
     MOVING_TO_FIELD_NUMBER: _ClassVar[int]
+    LOST_AT_MS_FIELD_NUMBER: _ClassVar[int]
     POLICY_SCHEDULES_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
     TRASH_NAME_FIELD_NUMBER: _ClassVar[int]
@@ -1384,10 +1402,11 @@ class Volume(_message.Message):
     was_loaded: bool
     move_id: int
     moving_to: str
+    lost_at_ms: int
     policy_schedules: _containers.RepeatedCompositeFieldContainer[_snapshot_pb2.SnapshotSchedule]
     origin: VolumeOrigin
     trash_name: str
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., pool_id: _Optional[int] = ..., pool_name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., placement_id: _Optional[int] = ..., created_at_ms: _Optional[int] = ..., version: _Optional[int] = ..., attachments: _Optional[_Iterable[_Union[Attachment, _Mapping]]] = ..., uuid: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., content: _Optional[_Union[VolumeContent, str]] = ..., publications: _Optional[_Iterable[_Union[Publication, _Mapping]]] = ..., region_chunks: _Optional[int] = ..., is_share: _Optional[bool] = ..., is_exported: _Optional[bool] = ..., is_snapshot: _Optional[bool] = ..., source_name: _Optional[str] = ..., source_id: _Optional[int] = ..., flattening: _Optional[bool] = ..., snapshot_count: _Optional[int] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., load_id: _Optional[int] = ..., qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ..., copyset_count: _Optional[int] = ..., sector_bytes: _Optional[int] = ..., mirror: _Optional[str] = ..., is_standby: _Optional[bool] = ..., was_loaded: _Optional[bool] = ..., move_id: _Optional[int] = ..., moving_to: _Optional[str] = ..., policy_schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., origin: _Optional[_Union[VolumeOrigin, _Mapping]] = ..., trash_name: _Optional[str] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., pool_id: _Optional[int] = ..., pool_name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., placement_id: _Optional[int] = ..., created_at_ms: _Optional[int] = ..., version: _Optional[int] = ..., attachments: _Optional[_Iterable[_Union[Attachment, _Mapping]]] = ..., uuid: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., content: _Optional[_Union[VolumeContent, str]] = ..., publications: _Optional[_Iterable[_Union[Publication, _Mapping]]] = ..., region_chunks: _Optional[int] = ..., is_share: _Optional[bool] = ..., is_exported: _Optional[bool] = ..., is_snapshot: _Optional[bool] = ..., source_name: _Optional[str] = ..., source_id: _Optional[int] = ..., flattening: _Optional[bool] = ..., snapshot_count: _Optional[int] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., load_id: _Optional[int] = ..., qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ..., copyset_count: _Optional[int] = ..., sector_bytes: _Optional[int] = ..., mirror: _Optional[str] = ..., is_standby: _Optional[bool] = ..., was_loaded: _Optional[bool] = ..., move_id: _Optional[int] = ..., moving_to: _Optional[str] = ..., lost_at_ms: _Optional[int] = ..., policy_schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., origin: _Optional[_Union[VolumeOrigin, _Mapping]] = ..., trash_name: _Optional[str] = ...) -> None: ...
 
 class VolumeOrigin(_message.Message):
     __slots__ = ("kind", "source", "source_id", "version", "format", "repository")
@@ -1622,6 +1641,18 @@ class RenameVolumeRequest(_message.Message):
     volume_id: int
     new_name: str
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., new_name: _Optional[str] = ...) -> None: ...
+
+class AcknowledgeLossRequest(_message.Message):
+    __slots__ = ("header", "name", "volume_id", "lost_at_ms")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    LOST_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    name: str
+    volume_id: int
+    lost_at_ms: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., lost_at_ms: _Optional[int] = ...) -> None: ...
 
 class TrashedVolume(_message.Message):
     __slots__ = ("volume_id", "name", "pool_name", "size_bytes", "deleted_at_ms", "expires_at_ms", "is_share", "labels")

@@ -244,6 +244,11 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.RenameVolumeRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
                 _registered_method=True)
+        self.AcknowledgeLoss = channel.unary_unary(
+                '/curve.v1.MetaService/AcknowledgeLoss',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.AcknowledgeLossRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+                _registered_method=True)
         self.SetSectorSize = channel.unary_unary(
                 '/curve.v1.MetaService/SetSectorSize',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.SetSectorSizeRequest.SerializeToString,
@@ -968,6 +973,13 @@ class MetaServiceServicer:
 
     def RenameVolume(self, request, context):
         """Its id and UUID stay, and its snapshots follow. EXISTS: the name is in use. CONFLICT: a user depends on the old name.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def AcknowledgeLoss(self, request, context):
+        """Clears `lost_at_ms` of a volume or a snapshot. CONFLICT: it has another value than the request.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1797,6 +1809,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
             'RenameVolume': grpc.unary_unary_rpc_method_handler(
                     servicer.RenameVolume,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.RenameVolumeRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
+            ),
+            'AcknowledgeLoss': grpc.unary_unary_rpc_method_handler(
+                    servicer.AcknowledgeLoss,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.AcknowledgeLossRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
             ),
             'SetSectorSize': grpc.unary_unary_rpc_method_handler(
@@ -3317,6 +3334,33 @@ class MetaService:
             target,
             '/curve.v1.MetaService/RenameVolume',
             curve__py_dot_proto_dot_meta__pb2.RenameVolumeRequest.SerializeToString,
+            curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def AcknowledgeLoss(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/AcknowledgeLoss',
+            curve__py_dot_proto_dot_meta__pb2.AcknowledgeLossRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
             options,
             channel_credentials,

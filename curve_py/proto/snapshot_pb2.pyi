@@ -9,7 +9,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Snapshot(_message.Message):
-    __slots__ = ("id", "name", "volume_id", "volume_deleted", "uuid", "pool_name", "size_bytes", "created_at_ms", "labels", "group", "schedule", "of_share", "clone_count", "attachment_count", "damaged", "freed_bytes", "volume_uuid", "nonce")
+    __slots__ = ("id", "name", "volume_id", "volume_deleted", "uuid", "pool_name", "size_bytes", "created_at_ms", "labels", "group", "schedule", "of_share", "clone_count", "attachment_count", "damaged", "freed_bytes", "volume_uuid", "nonce", "lost_at_ms")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -35,6 +35,7 @@ class Snapshot(_message.Message):
     FREED_BYTES_FIELD_NUMBER: _ClassVar[int]
     VOLUME_UUID_FIELD_NUMBER: _ClassVar[int]
     NONCE_FIELD_NUMBER: _ClassVar[int]
+    LOST_AT_MS_FIELD_NUMBER: _ClassVar[int]
     id: int
     name: str
     volume_id: int
@@ -53,7 +54,8 @@ class Snapshot(_message.Message):
     freed_bytes: int
     volume_uuid: str
     nonce: int
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., volume_deleted: _Optional[bool] = ..., uuid: _Optional[str] = ..., pool_name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., created_at_ms: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., group: _Optional[str] = ..., schedule: _Optional[str] = ..., of_share: _Optional[bool] = ..., clone_count: _Optional[int] = ..., attachment_count: _Optional[int] = ..., damaged: _Optional[bool] = ..., freed_bytes: _Optional[int] = ..., volume_uuid: _Optional[str] = ..., nonce: _Optional[int] = ...) -> None: ...
+    lost_at_ms: int
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., volume_deleted: _Optional[bool] = ..., uuid: _Optional[str] = ..., pool_name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., created_at_ms: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., group: _Optional[str] = ..., schedule: _Optional[str] = ..., of_share: _Optional[bool] = ..., clone_count: _Optional[int] = ..., attachment_count: _Optional[int] = ..., damaged: _Optional[bool] = ..., freed_bytes: _Optional[int] = ..., volume_uuid: _Optional[str] = ..., nonce: _Optional[int] = ..., lost_at_ms: _Optional[int] = ...) -> None: ...
 
 class NewSnapshot(_message.Message):
     __slots__ = ("volume_name", "volume_id", "name")

@@ -30,6 +30,7 @@ class SnapshotInfo:
     damaged: bool  # a forced reconfiguration lost a part of it, so it can only be deleted
     # On one replica, by deleting it. None: it was not asked for, or a copyset did not answer.
     freed_bytes: int | None
+    lost_at_ms: int = 0  # not 0: it may lack writes, whose loss was accepted at that time
 
     @property
     def volume(self) -> str:

@@ -117,6 +117,7 @@ class VolumeInfo:
     move_id: int = 0  # not 0: this task moves it to the pool `moving_to`
     moving_to: str = ""
     origin: OriginInfo | None = None  # None: created empty, or before the upgrade to 0.7.0
+    lost_at_ms: int = 0  # not 0: it may lack writes, whose loss was accepted at that time
 
 
 @dataclass(frozen=True, slots=True)

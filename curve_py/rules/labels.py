@@ -17,6 +17,7 @@ from curve_py.types import (
     ENCRYPTED_LABEL,
     LABELS_CHARACTERS_MAX,
     LABELS_MAX,
+    LOSS_LABEL,
     REPAIR_LABEL,
 )
 
@@ -25,7 +26,7 @@ _QUOTES = "\"'\u2018\u2019\u201c\u201d"
 _LIST_ITEM = re.compile(rf"[\w./-]+(=[^={_QUOTES}]*|-)")
 _FOREIGN = re.compile(r"!|[^=]*\s(not)?in\s*\(")
 _SPACED_LIST = re.compile(r"=\s*\S+\s+[\w./-]+!?=")
-_DRIVER_PREFIXES = ("csi.", "kubernetes.claim", "kubernetes.snapshot", REPAIR_LABEL)
+_DRIVER_PREFIXES = ("csi.", "kubernetes.claim", "kubernetes.snapshot", REPAIR_LABEL, LOSS_LABEL)
 
 
 def is_reserved(key: str) -> bool:

@@ -116,6 +116,7 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
         qos=None if volume.qos == NO_LIMITS else asdict(volume.qos),
         copyset_count=copyset_count(state.pools[volume.pool_id], volume),
         mirror=volume.mirror.name if volume.mirror else "",
+        lost_at_ms=volume.loss_mark,
         was_loaded=volume.branch is not None and volume.branch.loads,
         origin=_origin_message(state, volume.origin) if volume.origin else None,
     )

@@ -111,8 +111,16 @@ DAMAGE = Undone(
 )
 ATTACHMENTS = Undone(
     "attachments",
-    "All attachments and publications end, and nodes that were added later are unknown.",
-    "Restart the agents and CSI node plugins of such nodes, and attach the volumes again.",
+    "All attachments end. Later publications and nodes are gone, and publications that were "
+    "withdrawn later are back.",
+    "Restart the agents and CSI node plugins of such nodes, repeat each `curve volume publish` "
+    "and `unpublish`, and attach the volumes again.",
+)
+LOSSES = Undone(
+    "losses",
+    "Later acknowledgements of lost data are undone. A later loss is marked only if the copysets "
+    "still show it.",
+    "If a loss was accepted since, check the volumes that the command has named.",
 )
 SHARES = Undone(
     "shares",

@@ -77,6 +77,7 @@ class SnapshotIndex:
         self.hidden: set[int] = set()  # snapshots and image copies; none that is pending
         self.damaged: set[int] = set()  # of the listed ones, like the next
         self.attached: set[int] = set()
+        self.lossy: set[int] = set()  # plain volumes that are marked with a loss of data
         self.branching: set[int] = set()
         self.flattening: set[int] = set()
         self.scheduled: set[int] = set()
@@ -205,6 +206,8 @@ class SnapshotIndex:
             yield self.attached
         if volume.branch and volume.is_branching:
             yield self.branching
+        if volume.is_plain and volume.loss_mark:
+            yield self.lossy
         if volume.flattening:
             yield self.flattening
         if volume.uncovered:

@@ -70,7 +70,7 @@ from metaserver.features.pools.duties import Forming, Pools
 from metaserver.features.pools.headroom import Headroom
 from metaserver.features.pools.rpc import PoolCalls
 from metaserver.features.repairs.rpc import RepairCalls
-from metaserver.features.replicas.consent import fence_users
+from metaserver.features.replicas.consent import give_up_history
 from metaserver.features.replicas.demand import DemandSampler
 from metaserver.features.replicas.duties import Recovery
 from metaserver.features.replicas.loss_rpc import LossCalls
@@ -183,7 +183,7 @@ def assemble(
     """Everything above the node, not yet running."""
     replicator = Replicator(node, listed.address_of)
     health = Health(settings.gone_after_seconds, replicator.watches.notify_news)
-    marks = StoreMarks(replicator, health, partial(fence_users, replicator, spares_waiting=True))
+    marks = StoreMarks(replicator, health, partial(give_up_history, replicator))
     gateway = GrpcSurveyGateway(
         credential, lambda: replicator.state, marks.mark_of, health.process_of
     )

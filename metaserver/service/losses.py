@@ -18,10 +18,9 @@ from metaserver.domain.health_view import StoreState
 from metaserver.domain.state import MetaState
 from metaserver.domain.tables import Tables
 from metaserver.features.pools.records import Copyset
-from metaserver.features.replicas.records import MoveStep
+from metaserver.features.replicas.records import FORCED_TERMS, MoveStep
 from metaserver.service.health import Health, Heard
 
-FORCED_TERMS = 1 << 20  # a forced election raises the term by so much (native/raft/group.h)
 STARVED_MS = 30_000  # a shorter block may end by itself, as when a checkpoint frees space
 
 
@@ -122,6 +121,27 @@ class Evidence:
         # A backfill overwrites in place, so its target still has most sectors.
         with_content = self.members(copyset, Standing.WHOLE, Standing.DAMAGED, Standing.FILLING)
         return Verdict.FREE if store_ids.isdisjoint(with_content) else Verdict.ORDER
+
+    def is_lost_with(self, copyset: Copyset, store_id: bytes) -> bool:
+        """Whether no returning store could undo the loss if this one is given up with consent."""
+        lacking = self.members(copyset, Standing.DAMAGED, Standing.GONE) | {store_id}
+        return (
+            self.holds(copyset, {store_id})
+            or self._has_forked(store_id, copyset.copyset_id)
+            or self.may_lose(copyset, lacking)
+        )
+
+    def keeps_snapshots(self, copyset: Copyset, without: Set[bytes] = frozenset()) -> bool:
+        """Whether the other replicas lack at most the end of one log. A snapshot is then whole
+        unless its cut is lost, which makes it damaged (replicas/lost_layers.py).
+        """
+        left = self.members(copyset) - self.members(copyset, Standing.GONE) - without
+        return (
+            bool(left)
+            and left <= self.members(copyset, Standing.WHOLE, Standing.DAMAGED)
+            and copyset.copyset_id not in self.contradicted
+            and not self.holds(copyset, self.members(copyset))
+        )
 
     def holds(self, copyset: Copyset, store_ids: Set[bytes]) -> bool:
         """Whether the rule stops even a step that keeps every write, such as a move."""

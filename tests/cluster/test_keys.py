@@ -54,7 +54,7 @@ RPCS = {
         FlattenVolume CancelTransfer RetryTransfer PrepareWorker CreateShare UpdateShare
         UnwrapDataKey PublishShare UnpublishShare CreateShareDirectory ResizeShareDirectory
         DeleteShareDirectory SetSectorSize CreateMirror SyncMirror DemoteMirror PromoteMirror
-        ResyncMirror DisableMirror DrillMirror MoveVolume""",
+        ResyncMirror DisableMirror DrillMirror MoveVolume AcknowledgeLoss""",
     "AaPpNS": "ResizeVolume SetVolumeContent BeginRepair EndRepair",
     "AaNS": "OpenHeadroom",
     "Aa": "CheckCopyset TraceVolume",
@@ -86,7 +86,7 @@ ROUTES = {
     "APV": "list_events",
     "AaPp": """create_volume delete_volume rename_volume resize_volume set_volume_qos clone_volume
         create_policy update_policy run_policy delete_policy pause_policy resume_policy
-        label_volume move_mirror move_volume
+        label_volume move_mirror move_volume acknowledge_loss
         create_snapshot delete_snapshot clone_snapshot roll_back create_backup restore_backup
         cancel_task create_share update_share resize_share delete_share restore_volume
         purge_volume set_sector_size demote_mirror promote_mirror resync_mirror drill_mirror

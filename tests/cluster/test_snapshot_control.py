@@ -295,6 +295,8 @@ def test_a_forced_reconfiguration_repeats_what_it_can_and_marks_the_rest(four):
             read(client, "db@lost")
         findings = client.health().findings
         assert [f.subject for f in findings if f.code == "snapshot_damaged"] == ["db@lost"]
+        assert [f.subject for f in findings if f.code == "data_lost"] == ["db", "clone"]
+        assert not snapshots.get("db@kept").lost_at_ms
         eventually(lambda: four.chunkserver(client, survivor).used_bytes < MIB, "freed")
         snapshots.delete("db@lost")
 

@@ -11,6 +11,7 @@ from curve_py.cli.output import Output
 from curve_py.cli.selection import LabelFilter, PoolFilter, selection
 from curve_py.cli.snapshot.fields import freed_text, snapshot_fields, time_text
 from curve_py.client import Cluster, SnapshotInfo
+from curve_py.rules.data_loss import LOST_HEALTH
 from curve_py.sizes import format_size
 
 
@@ -51,6 +52,7 @@ def run(
 def _notes(snapshot: SnapshotInfo) -> str:
     notes = {
         "damaged": snapshot.damaged,
+        LOST_HEALTH: bool(snapshot.lost_at_ms),
         "attached": snapshot.attachment_count,
         "volume deleted": snapshot.volume_deleted,
         f"group {snapshot.group}": snapshot.group,

@@ -10,6 +10,7 @@ from curve_py.client import Cluster
 from curve_py.client.snapshots.operations import split_name
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.export_control.exports import Exports
+from curve_py.rules.data_loss import loss_problem
 from curve_py.service.premises import assuming, premise
 
 
@@ -36,3 +37,5 @@ def run(
         {"volume": volume_fields(volume), "snapshot": name},
         f"Volume '{volume.name}' has the content of '{name}' now.",
     )
+    if volume.lost_at_ms:
+        output.note(loss_problem(volume.name, volume.lost_at_ms))

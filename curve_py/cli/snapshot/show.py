@@ -9,6 +9,7 @@ from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import SnapshotArgument, freed_text, snapshot_fields, time_text
 from curve_py.cli.tables import PROPERTIES
 from curve_py.client import Cluster
+from curve_py.rules.data_loss import LOST_HEALTH, loss_problem
 from curve_py.sizes import format_size
 
 _DAMAGED = "a forced reconfiguration lost a part of it, so it can only be deleted"
@@ -29,6 +30,11 @@ def run(name: SnapshotArgument, dir: DirOption = None, json: JsonOption = False)
         [
             ("name", snapshot.name),
             *[("damaged", _DAMAGED)] * snapshot.damaged,
+            *(
+                [(LOST_HEALTH, loss_problem(snapshot.name, snapshot.lost_at_ms))]
+                if snapshot.lost_at_ms
+                else []
+            ),
             ("id", snapshot.snapshot_id),
             (
                 "share" if snapshot.of_share else "volume",

@@ -10,6 +10,7 @@ from typing import Any
 from curve_py.client import Cluster, QosLimits, VolumeCondition, VolumeInfo
 from curve_py.errors import ForbiddenError
 from curve_py.proto import agent_pb2 as pb
+from curve_py.rules.data_loss import LOST_HEALTH
 from curve_py.sizes import format_size
 from curve_py.types import CLAIM_LABEL
 
@@ -25,6 +26,17 @@ def conditions_of(cluster: Cluster, volumes: Sequence[VolumeInfo]) -> dict[int, 
 def condition_fields(volume: VolumeInfo, condition: VolumeCondition) -> dict[str, Any]:
     """As in docs/reference/cli.md."""
     return {**asdict(condition), "claim": volume.labels.get(CLAIM_LABEL, "")}
+
+
+def hides_loss(volume: VolumeInfo, condition: VolumeCondition) -> bool:
+    """Whether the condition names a more urgent trouble instead of the volume's loss of data."""
+    return bool(volume.lost_at_ms) and condition.health != LOST_HEALTH
+
+
+def health_text(volume: VolumeInfo, condition: VolumeCondition) -> str:
+    return (
+        f"{condition.health}, {LOST_HEALTH}" if hides_loss(volume, condition) else condition.health
+    )
 
 
 def used_text(condition: VolumeCondition) -> str:

@@ -8,6 +8,7 @@ from curve_py.cli.selection import LabelFilter, PoolFilter, labels_text, selecti
 from curve_py.cli.volume.fields import (
     condition_fields,
     conditions_of,
+    health_text,
     used_text,
     volume_fields,
 )
@@ -51,7 +52,7 @@ def run(
                 volume.name + " (share)" * volume.is_share + " (standby)" * volume.is_standby,
                 format_size(volume.size_bytes),
                 used_text(conditions[volume.volume_id]),
-                conditions[volume.volume_id].health,
+                health_text(volume, conditions[volume.volume_id]),
                 volume.pool,
                 ", ".join(str(a.mode) for a in volume.attachments) or "-",
                 ", ".join(f"{e.address}{' (fenced)' * e.fenced}" for e in by_volume[volume.name])

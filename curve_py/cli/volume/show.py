@@ -14,6 +14,7 @@ from curve_py.cli.tables import PROPERTIES
 from curve_py.cli.volume.fields import (
     condition_fields,
     conditions_of,
+    hides_loss,
     qos_text,
     used_text,
     volume_fields,
@@ -22,6 +23,7 @@ from curve_py.client import Cluster, VolumeUsage
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ForbiddenError
 from curve_py.export_control.exports import Exports, export_fields
+from curve_py.rules.data_loss import LOST_HEALTH, loss_problem
 from curve_py.sizes import format_size
 from curve_py.types import CLAIM_LABEL
 
@@ -37,6 +39,7 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
     exports = [e for e in Exports(ClusterDirectory(dir)).list() if e.volume == name]
     missing = sum(store.allocated_bytes is None for store in usage.stores)
     limits = qos_text(volume.qos)
+    loss = (LOST_HEALTH, loss_problem(volume.name, volume.lost_at_ms))
     Output(json).table(
         {
             "volume": volume_fields(volume),
@@ -59,6 +62,7 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
             * bool(volume.move_id),
             ("size", format_size(volume.size_bytes)),
             ("health", ": ".join(filter(None, (condition.health, condition.problem)))),
+            *([loss] if hides_loss(volume, condition) else []),
             ("used", used_text(condition)),
             *[
                 (

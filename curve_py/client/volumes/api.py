@@ -207,6 +207,12 @@ class Volumes(VolumeOpener):
         """Renames the volume and its snapshots. Its id, UUID and data stay."""
         return run(self._client, operations.rename_volume(name, new_name))
 
+    def acknowledge_loss(self, name: str, lost_at_ms: int) -> VolumeInfo:
+        """Ends the report that a volume or a snapshot has lost data. Give the `lost_at_ms` that you
+        have seen; the call raises ConflictError if another loss has followed.
+        """
+        return run(self._client, operations.acknowledge_loss(name, lost_at_ms))
+
     def delete(self, name: str, *, force: bool = False, skip_trash: bool = False) -> int | None:
         """Deletes the volume. An attached volume is deleted only with `force`, which fences its
         attachments. Its snapshots and clones stay. If it goes to its pool's trash, the call returns

@@ -209,6 +209,12 @@ class AsyncVolumes(AsyncVolumeOpener):
         """Renames the volume and its snapshots. Its id, UUID and data stay."""
         return await run_async(self._client, operations.rename_volume(name, new_name))
 
+    async def acknowledge_loss(self, name: str, lost_at_ms: int) -> VolumeInfo:
+        """Ends the report that a volume or a snapshot has lost data. Give the `lost_at_ms` that you
+        have seen; the call raises ConflictError if another loss has followed.
+        """
+        return await run_async(self._client, operations.acknowledge_loss(name, lost_at_ms))
+
     async def delete(
         self, name: str, *, force: bool = False, skip_trash: bool = False
     ) -> int | None:

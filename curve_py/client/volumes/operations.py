@@ -10,6 +10,7 @@ from curve_py.client.core.requests import (
     check_stripes,
     get_volume,
 )
+from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
 from curve_py.qos import check_limits
@@ -109,6 +110,15 @@ def rename_volume(name: str, new_name: str) -> Operation[VolumeInfo]:
     request = pb.RenameVolumeRequest(name=name, new_name=new_name)
     answer = yield Rpc("RenameVolume", request)
     return volume_info(answer)
+
+
+def acknowledge_loss(name: str, lost_at_ms: int) -> Operation[VolumeInfo]:
+    if not 0 < lost_at_ms < 1 << 64:
+        raise InvalidError(
+            f"{lost_at_ms} is not the number of a loss.", "Give the volume's `lost_at_ms`."
+        )
+    request = pb.AcknowledgeLossRequest(name=name, lost_at_ms=lost_at_ms)
+    return volume_info((yield Rpc("AcknowledgeLoss", request)))
 
 
 def delete_volume(name: str, force: bool, skip_trash: bool) -> Operation[int | None]:

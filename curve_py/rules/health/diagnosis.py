@@ -37,7 +37,7 @@ from curve_py.rules.health.stalls import stall_findings
 from curve_py.rules.health.stores import store_findings
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.transfers import transfer_findings
-from curve_py.rules.health.unreadable import unreadable_findings
+from curve_py.rules.health.unreadable import data_loss_findings, unreadable_findings
 from curve_py.rules.health.wording import in_their_logs
 
 
@@ -90,6 +90,7 @@ def _findings(survey: Survey) -> Iterator[Draft]:
     yield from space_findings(survey)
     yield from stall_findings(survey)
     yield from unreadable_findings(survey.status)
+    yield from data_loss_findings(survey.status.data_losses)
     yield from snapshot_findings(survey.status.snapshots)
     yield from policy_findings(survey.status.policy_troubles)
     yield from transfer_findings(survey.status.transfers)

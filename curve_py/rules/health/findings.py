@@ -228,6 +228,7 @@ CODES: dict[str, tuple[Severity, str]] = {
     "export_standby_used": (_WARN, "A host without multipath sends I/O to a standby gateway."),
     "export_nqn_shared": (_WARN, "Two machines with one host NQN keep disconnecting each other."),
     "export_host_lost": (_WARN, "A host lost its last path with a gateway, and has not returned."),
+    "data_lost": (_WARN, "A volume may have lost writes, and its owner has not acknowledged that."),
     "snapshot_damaged": (_WARN, "A forced reconfiguration has lost a part of a snapshot."),
     "schedule_failing": (_WARN, "The last run of a snapshot schedule has failed."),
     "policy_uncovered": (_WARN, "A policy selects volumes to which it cannot give its schedule."),

@@ -1,12 +1,13 @@
-"""The findings about sectors that no replica supplies (R11)."""
+"""The findings about sectors that no replica supplies (R11), and about accepted losses (R21)."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.data_loss import loss_cause
 from curve_py.rules.health.findings import Draft, finding
-from curve_py.rules.health.remedies import Advice, do, if_decided, investigate, otherwise, wait
+from curve_py.rules.health.remedies import Advice, do, if_decided, investigate, otherwise, run, wait
 from curve_py.rules.health.wording import called, some
 
 
@@ -33,6 +34,23 @@ def unreadable_findings(status: pb.ClusterStatus) -> Iterator[Draft]:
             if_decided("their content is not needed", *_healing(each).steps),
             otherwise(investigate("see 'Lost sectors' in docs/guides/failures.md")),
         )
+
+
+def data_loss_findings(losses: pb.DataLosses) -> Iterator[Draft]:
+    for each in losses.volumes:
+        yield finding(
+            "data_lost",
+            each.name,
+            f"Volume '{each.name}' {loss_cause(each.lost_at_ms)}",
+            do(investigate("check its data, or roll it back to a whole snapshot")),
+            if_decided(
+                "its data can stay as it is",
+                run("volume acknowledge-loss", each.name, str(each.lost_at_ms)),
+            ),
+        )
+    if unnamed_count := losses.count - len(losses.volumes):
+        message = f"{unnamed_count} more volumes may lack acknowledged writes."
+        yield finding("data_lost", "", message, do(investigate("see `curve volume list`")))
 
 
 def _owner(sectors: pb.UnreadableSectors) -> str:

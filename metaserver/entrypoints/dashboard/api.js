@@ -183,6 +183,8 @@ export const createVolume = (name, size, pool) => post("volumes", { name, size, 
 export const importVolume = (body, s3) => post("volumes/import", body, s3);
 export const resize = (volume, size) => post(only(volume, "/resize"), { size });
 export const move = (volume, pool, told) => post(only(volume, "/move") + onlyIf(told), { pool });
+export const acknowledgeLoss = (volume, lost_at_ms) =>
+  post(only(volume, "/acknowledge-loss"), { lost_at_ms });
 export const createSnapshot = (volume, name) =>
   post(`snapshots?id=${idOf(volume)}`, { name: `${volume.name}@${name}` });
 export const clone = (source, name) => post(only(source, "/clone"), { name });

@@ -56,6 +56,7 @@ from metaserver.features.attachments.commands.publications import (
     UnpublishVolume,
     node_characters_max,
     node_to_forget,
+    outdated_nodes,
 )
 from metaserver.features.attachments.consent import check_raw, check_raw_attach
 from metaserver.features.attachments.maps import EncodedMap
@@ -261,6 +262,10 @@ class AttachmentCalls(Calls):
             mode=mode_of(request.mode),
             single_node=request.single_node,
         )
+        if self._state.restoration:
+            for node_id in outdated_nodes(await self._replicator.read_barrier(), command):
+                ending = UnpublishVolume(b"", request.volume_id, node_id)
+                await self._replicator.submit(ending, "It was older than the metadata's restore.")
         if request.HasField("nvme_host"):
             volume = await self._meta.get_volume("", request.volume_id)
             check_raw(self._state, volume, raw=request.raw)

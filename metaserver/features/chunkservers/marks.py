@@ -34,7 +34,7 @@ class StoreMarks:
         health: Health,
         fence_users: Callable[[Set[int]], Awaitable[None]],
     ) -> None:
-        """`fence_users` ends the attachments of the volumes in the given copysets."""
+        """`fence_users` fences the volumes in the given copysets, and marks their loss."""
         self._fence_users = fence_users
         self._replicator = replicator
         self._health = health

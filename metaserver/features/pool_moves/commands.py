@@ -17,6 +17,7 @@ from metaserver.domain.log_version import LOG_0_6, since
 from metaserver.domain.pool_moves import move_of, put_move
 from metaserver.domain.reach import count_for_new_volume, deletion_of, remove_volume
 from metaserver.domain.results import Done, PostponedError, Reason, RefusedError
+from metaserver.domain.serials import cut_serial
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import TASK, Touches
 from metaserver.features.attachments.records import NO_EPOCHS
@@ -181,7 +182,7 @@ def report_copy(state: MetaState, command: ReportCopy) -> Done:
 
 def _add_twin(state: MetaState, move: PoolMove, snapshot: Volume) -> None:
     """Its cut needs no hold, because the worker gets no work until the cut is confirmed."""
-    twin_id, serial = pool_moves.twin_id(move, snapshot.volume_id), state.next_version()
+    twin_id, serial = pool_moves.twin_id(move, snapshot.volume_id), cut_serial(state)
     target = state.volumes[move.target_id]
     twin = replace(
         target,

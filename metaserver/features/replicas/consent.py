@@ -1,7 +1,7 @@
-"""What goes with the consent to a loss: its volumes are named, and their users are fenced (R21).
+"""What goes with the consent to a loss: its volumes are named, fenced and marked (R21).
 
-A file system or a database that carried on over lost writes would corrupt itself. The commands here
-are those of earlier releases, so they work in any cluster. Thread: the asyncio loop.
+A file system or a database that carried on over lost writes would corrupt itself, and the owner of
+a volume is often not the operator who consents. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -11,8 +11,10 @@ import heapq
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any
 
+from curve_py import clock
 from curve_py.proto import meta_pb2 as pb
 from metaserver.domain.command import Command
+from metaserver.domain.data_loss import has_loss_marks, loss_label, may_hold_data
 from metaserver.domain.reach import reached_indexes
 from metaserver.domain.results import Refusal
 from metaserver.domain.snapshot_index import By
@@ -20,6 +22,8 @@ from metaserver.domain.state import MetaState
 from metaserver.features.attachments.commands.attaching import DetachVolume
 from metaserver.features.attachments.commands.publications import UnpublishVolume
 from metaserver.features.gateways.commands.exports import DeleteExport
+from metaserver.features.volumes.commands.data_loss import MarkDataLoss
+from metaserver.features.volumes.commands.labelling import LabelVolume
 from metaserver.features.volumes.records import Volume
 from metaserver.service.metaserver import error_of
 from metaserver.service.passes import in_slices
@@ -27,6 +31,9 @@ from metaserver.service.replicator import Replicator
 
 NAMES_MAX = 5000  # of each kind in one answer
 _COMMANDS_AT_ONCE = 64
+_MARKS_AT_ONCE = 256
+_MARKING_PASSES_MAX = 4
+_REASON = "The volume may have lost writes."
 
 
 async def volumes_in(
@@ -78,7 +85,7 @@ async def fence_users(
     """
     volumes = await volumes_in(replicator.state, copyset_ids, in_use=True)
     endings = [c for each in volumes for c in _endings(replicator.state, each, spares_waiting)]
-    await submit_all(replicator, endings, "The volume may have lost writes.")
+    await submit_all(replicator, endings, _REASON)
 
 
 def _endings(state: MetaState, volume: Volume, spares_waiting: bool) -> Iterator[Command[Any]]:
@@ -90,6 +97,70 @@ def _endings(state: MetaState, volume: Volume, spares_waiting: bool) -> Iterator
     for each in volume.attachments:
         if volume.is_active(each) or not spares_waiting:
             yield DetachVolume(b"", volume.volume_id, each.attachment_id)
+
+
+async def mark_losses(
+    replicator: Replicator,
+    copyset_ids: Collection[int],
+    *,
+    with_whole_snapshots: Collection[int] = (),
+    spares_marked: bool = False,
+) -> None:
+    """Marks all that may lose data in these copysets. Call it before the loss. Raises CurveError.
+
+    `with_whole_snapshots` are those of them in which a finished snapshot loses nothing unnoticed.
+    A further pass finds the snapshots and clones that were created before their source was marked.
+    """
+    at_ms, spoiling = clock.now_ms(), set(copyset_ids).difference(with_whole_snapshots)
+    seen: set[int] = set()
+    for _ in range(_MARKING_PASSES_MAX):
+        records = [
+            each
+            for each in await _losing(replicator.state, copyset_ids, spoiling)
+            if each.volume_id not in seen and not (spares_marked and each.loss_mark)
+        ]
+        if not records:
+            return
+        seen.update(each.volume_id for each in records)
+        for first in range(0, len(records), _MARKS_AT_ONCE):
+            await _mark(replicator, records[first : first + _MARKS_AT_ONCE], at_ms)
+
+
+async def _losing(
+    state: MetaState, copyset_ids: Collection[int], spoiling: Collection[int]
+) -> list[Volume]:
+    spoiled = {each.volume_id for each in await volumes_in(state, spoiling)}
+    found = {
+        each.volume_id: each
+        async for each in in_slices(await volumes_in(state, copyset_ids))
+        if each.snapshot is None or each.is_pending or each.volume_id in spoiled
+        if may_hold_data(state, each)
+    }
+    # A clone in another pool is still being loaded from its snapshot, and so are its relatives.
+    readers = [base for base, load in state.transfers.loads.items() if load.snapshot_id in found]
+    while readers:
+        layer_id = readers.pop()
+        readers += (child.layer_id for child in state.lineage.children(layer_id))
+        if record := state.volumes.get(layer_id):
+            found[layer_id] = record
+    return list(found.values())
+
+
+async def _mark(replicator: Replicator, records: Sequence[Volume], at_ms: int) -> None:
+    if has_loss_marks(replicator.state):
+        command = MarkDataLoss(tuple(each.volume_id for each in records), at_ms)
+        await submit_all(replicator, [command], _REASON)
+        return
+    # A standby or a volume with too many labels refuses, which must not stop the recovery.
+    plain = (each for each in records if each.is_plain)
+    labellings = (LabelVolume(b"", "", v.volume_id, (loss_label(v, at_ms),)) for v in plain)
+    await asyncio.gather(*(replicator.submit(each, _REASON) for each in labellings))
+
+
+async def give_up_history(replicator: Replicator, copyset_ids: Collection[int]) -> None:
+    """For copysets whose clients have used one of two histories. Raises CurveError."""
+    await fence_users(replicator, copyset_ids, spares_waiting=True)
+    await mark_losses(replicator, copyset_ids)
 
 
 async def submit_all(

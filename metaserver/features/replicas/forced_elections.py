@@ -19,10 +19,10 @@ from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import ChunkserverGateway, Survivor, UnreachableError, WriteOffStep
 from metaserver.domain.state import MetaState
 from metaserver.features.replicas.commands import KeepReplica
-from metaserver.features.replicas.consent import fence_users
-from metaserver.features.replicas.records import WriteOff
+from metaserver.features.replicas.consent import fence_users, mark_losses
+from metaserver.features.replicas.records import FORCED_TERMS, WriteOff
 from metaserver.service.health import Health
-from metaserver.service.losses import FORCED_TERMS, STARVED_MS, Evidence, Verdict
+from metaserver.service.losses import STARVED_MS, Evidence, Verdict
 from metaserver.service.replicator import Replicator
 
 _ORDERS_AT_ONCE = 64
@@ -147,6 +147,12 @@ class ForcedElections:
         if record.abandoned and not record.lossless and found[chosen].term < record.term:
             # Another history may have had a leader, and so new attachments, until just now.
             await fence_users(self._replicator, [copyset_id], spares_waiting=True)
+            await mark_losses(
+                self._replicator,
+                [copyset_id],
+                with_whole_snapshots=[copyset_id],
+                spares_marked=True,
+            )
         if not found[chosen].has_content:
             address = self._state.chunkservers[chosen].admin_address
             await self._gateway.join_copysets(address, chosen, [copyset_id], again=False)

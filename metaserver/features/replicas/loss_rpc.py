@@ -18,7 +18,7 @@ from metaserver.domain.tables import Tables
 from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
 from metaserver.features.chunkservers.convert import chunkserver_message, count_assigned
 from metaserver.features.replicas.commands import WriteOffMembers
-from metaserver.features.replicas.consent import fence_users, loss_message, submit_all
+from metaserver.features.replicas.consent import fence_users, loss_message, mark_losses, submit_all
 from metaserver.features.replicas.forced_elections import NEEDS_CONSENT
 from metaserver.features.replicas.write_offs import WriteOffs
 from metaserver.service.losses import Evidence, Standing
@@ -65,10 +65,18 @@ class LossCalls(Calls):
             if lossy and not request.accept_loss:
                 raise loss_of(await loss_message(state, lossy)).refusal([uuid_text(store_id)])
             await fence_users(self._replicator, lossy)
+            evidence, copysets = self._evidence, self._state.copysets
+            lost = [each for each in lossy if evidence.is_lost_with(copysets[each], store_id)]
+            await self._mark(lost, {store_id})
         command = RemoveChunkserver(request_id_of(request.header), store_id, request.lost)
         removed = await self._meta.change(command)
         health.forget(store_id)
         return chunkserver_message(health, removed, count_assigned(self._state)[store_id])
+
+    async def _mark(self, copyset_ids: Collection[int], without: Set[bytes] = frozenset()) -> None:
+        evidence, copysets = self._evidence, self._state.copysets
+        whole = [each for each in copyset_ids if evidence.keeps_snapshots(copysets[each], without)]
+        await mark_losses(self._replicator, copyset_ids, with_whole_snapshots=whole)
 
     async def _discarded_by(self, store_ids: Set[bytes]) -> list[int]:
         stores, health = self._state.chunkservers, self._meta.health
@@ -123,7 +131,9 @@ class LossCalls(Calls):
             for each in needed
             if each not in state.write_offs or state.write_offs[each].lossless
         ]
-        await fence_users(self._replicator, [c.copyset_id for c in commands if not c.lossless])
+        lossy = [each.copyset_id for each in commands if not each.lossless]
+        await fence_users(self._replicator, lossy)
+        await self._mark(lossy)
         await submit_all(self._replicator, commands)
 
     def _needed(self, wanted: Collection[int]) -> list[int]:

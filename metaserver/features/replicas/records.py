@@ -7,6 +7,8 @@ from enum import StrEnum
 
 from metaserver.domain.log_version import LOG_0_4, since
 
+FORCED_TERMS = 1 << 20  # a forced election raises the term by so much (native/raft/group.h)
+
 
 class MoveReason(StrEnum):
     """Why a replica goes elsewhere; the most urgent first."""

@@ -233,6 +233,7 @@ def snapshot_message(state: MetaState, snapshot: Volume, freed_bytes: int | None
         attachment_count=sum(each.holder != COPY_HOLDER for each in snapshot.attachments),
         damaged=facts.damaged,
         nonce=facts.nonce,
+        lost_at_ms=snapshot.loss_mark,
         freed_bytes=freed_bytes,
         volume_uuid=volume_uuid(state.cluster.cluster_id, facts.volume_id),
     )

@@ -15,6 +15,7 @@ from typing import Any
 from curve_py.access.key import Role
 from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.data_loss import LOST_HEALTH, loss_problem
 from curve_py.types import CONDITION_VOLUMES_MAX
 from metaserver.api.conditions import is_assigned
 from metaserver.api.rpc import VIEWERS, Calls, rpc, to
@@ -31,6 +32,7 @@ from metaserver.features.transfers.workers import Workers
 from metaserver.features.volumes.records import Volume
 from metaserver.service.acting_key import acting_key, is_visible
 from metaserver.service.passes import in_slices
+from metaserver.service.unreadable import with_lost_sectors
 
 _SEE = "See: curve health"
 _SOUND = CopysetCounts()
@@ -65,6 +67,7 @@ class ConditionCalls(Calls):
         )
         troubled_pools = {copyset_id >> 32 for copyset_id in (*degraded, *full)}
         stalled = {volume_id for volume_id, _ in self._meta.health.stalls.current()}
+        unreadable = with_lost_sectors(state, self._meta.health)
         known = state.chunkservers.keys() - unheard if request.without_space else set(space)
         answer = pb.VolumeConditions()
         whole_pools = {pool_id for pool_id, stores in stores_of.items() if stores <= known}
@@ -77,7 +80,11 @@ class ConditionCalls(Calls):
             counts = sum((degraded.get(c.copyset_id, _SOUND) for c in reach), _SOUND)
             is_full = any(each.copyset_id in full for each in reach)
             health, problem = self._health(
-                volume, counts, is_stalled=volume_id in stalled, is_full=is_full
+                volume,
+                counts,
+                is_stalled=volume_id in stalled,
+                is_full=is_full,
+                has_lost_sectors=volume_id in unreadable,
             )
             if unheard and any(unheard.intersection(each.replicas) for each in reach):
                 health, problem = "unknown", "A new leader has not heard all its chunkservers yet."
@@ -122,7 +129,13 @@ class ConditionCalls(Calls):
         return found
 
     def _health(
-        self, volume: Volume, counts: CopysetCounts, *, is_stalled: bool, is_full: bool
+        self,
+        volume: Volume,
+        counts: CopysetCounts,
+        *,
+        is_stalled: bool,
+        is_full: bool,
+        has_lost_sectors: bool,
     ) -> tuple[str, str]:
         """The worst that is true of the volume, and why."""
         state = self._state
@@ -144,6 +157,10 @@ class ConditionCalls(Calls):
             return "full", f"Some of its copysets refuse writes that need new space. {_SEE}"
         if is_stalled:
             return "stalled", f"A client reports requests that get no answer. {_SEE}"
+        if volume.loss_mark:
+            return LOST_HEALTH, loss_problem(volume.name, volume.loss_mark)
+        if has_lost_sectors:
+            return LOST_HEALTH, f"No replica has some of its sectors, so their reads fail. {_SEE}"
         if counts.at_risk:
             return (
                 "at risk",

@@ -185,6 +185,7 @@ class StatusCalls(Calls):
             gateway_count=len(state.gateways),
             export_count=visible_count(state, state.exports),
             losses=losses,
+            data_losses=_data_losses(state),
             policy_troubles=policy_troubles,
             metadata_reverted=self._replicator.is_reverted,
             metadata_copy_trouble=self.copy_trouble(),
@@ -334,6 +335,14 @@ def snapshot_summary(state: MetaState) -> snapshot_pb2.SnapshotSummary:
         damaged_names=[volumes[i].name for i in damaged_ids[:_TROUBLES_MAX]],
         failed_schedules=islice(failed, _TROUBLES_MAX),
     )
+
+
+def _data_losses(state: MetaState) -> pb.DataLosses:
+    ids = sorted(i for i in state.snapshots.lossy if is_visible(state, i))
+    losses = pb.DataLosses(count=len(ids))
+    for volume in map(state.volumes.__getitem__, ids[:_TROUBLES_MAX]):
+        losses.volumes.add(name=volume.name, lost_at_ms=volume.loss_mark)
+    return losses
 
 
 def _long_migrations(state: MetaState) -> Iterator[str]:

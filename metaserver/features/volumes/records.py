@@ -6,7 +6,13 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from curve_py.qos import NO_LIMITS, QosLimits
-from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER, SECTOR_BYTES, VHOST_USER_EXPORT_HOLDER
+from curve_py.types import (
+    EXPORT_HOLDER,
+    LOSS_LABEL,
+    NVME_EXPORT_HOLDER,
+    SECTOR_BYTES,
+    VHOST_USER_EXPORT_HOLDER,
+)
 from metaserver.domain.log_version import LOG_0_7, since
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.features.attachments.records import Attachment, AttachMode, Fence, Publication
@@ -18,6 +24,7 @@ from metaserver.features.snapshots.records import Schedule, Snapshot
 # to another pool needs a new one: the id, with the number of that move in its upper bits (R27).
 _ID_BITS = 53
 MOVES_MAX = 1023
+_TIME_DIGITS_MAX = 14  # of a time in milliseconds that is a date
 
 
 def data_id(volume_id: int, moves: int) -> int:
@@ -95,7 +102,7 @@ class Origin:
     repository: str = ""  # the name by which a restore has called it
 
 
-@since(LOG_0_7, "origin", "trash_name")
+@since(LOG_0_7, "origin", "trash_name", "lost_at_ms")
 @dataclass(frozen=True, slots=True)
 class Volume:
     volume_id: int  # never used twice
@@ -136,10 +143,20 @@ class Volume:
     moves_tried: int = 0  # the number of its own last move, which may have been cancelled
     origin: Origin | None = None
     trash_name: str = ""  # that it had when it last came out of the trash
+    lost_at_ms: int = 0  # read it through `loss_mark`
 
     @property
     def data_id(self) -> int:
         return data_id(self.volume_id, self.moves)
+
+    @property
+    def loss_mark(self) -> int:
+        """Not 0: it may have lost acknowledged writes at that time (domain/data_loss.py)."""
+        if self.lost_at_ms or not self.labels:
+            return self.lost_at_ms
+        owner, _, at_ms = dict(self.labels).get(LOSS_LABEL, "").partition(":")
+        is_time = at_ms.isdecimal() and len(at_ms) <= _TIME_DIGITS_MAX
+        return int(at_ms) if is_time and owner == str(self.volume_id) else 0
 
     @property
     def last_move(self) -> int:

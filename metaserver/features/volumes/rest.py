@@ -33,7 +33,7 @@ _DRIVERS = ("kubernetes.", "csi.")  # prefixes of labels
 
 Health = Literal[
     "", "not healthy", "healthy", "degraded", "at risk", "stalled", "full", "not served",
-    "load waits", "load failed", "damaged", "unavailable", "unknown",
+    "load waits", "load failed", "data lost", "damaged", "unavailable", "unknown",
 ]  # fmt: skip
 
 
@@ -63,6 +63,10 @@ class NewVolume(NewLayout):
 
 class NewName(shapes.Body):
     name: shapes.Name
+
+
+class SeenLoss(shapes.Body):
+    lost_at_ms: int = Field(description="As the volume has shown it.", strict=True)
 
 
 class NewSize(shapes.Body):
@@ -225,6 +229,13 @@ async def delete_volume(
 @needs("RenameVolume")
 async def rename_volume(cluster: ClusterById, name: PathName, body: NewName) -> Volume:
     return volume_of(await cluster.run(operations.rename_volume(name, body.name)))
+
+
+@router.post("/{name}/acknowledge-loss")
+@needs("AcknowledgeLoss")
+async def acknowledge_loss(cluster: ClusterById, name: PathName, body: SeenLoss) -> Volume:
+    """Ends the report that the volume has lost data, unless another loss has followed."""
+    return volume_of(await cluster.run(operations.acknowledge_loss(name, body.lost_at_ms)))
 
 
 @router.get("/{name}/usage")

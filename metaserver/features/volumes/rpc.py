@@ -16,16 +16,19 @@ from curve_py.proto.qos_pb2 import SetVolumeQosRequest
 from curve_py.qos import QosLimits, check_limits
 from curve_py.rules.labels import check_keys
 from curve_py.sizes import is_exact_size, parse_device_sector
-from curve_py.types import CHUNK_BYTES, REGION_CHUNKS, SECTOR_BYTES
+from curve_py.types import CHUNK_BYTES, LOSS_LABEL, REGION_CHUNKS, SECTOR_BYTES
 from metaserver.api.conditions import assigned, is_assigned, not_of_other_nodes, safe_remotes
 from metaserver.api.convert import check_reference, request_id_of, seconds_left, volume_message
 from metaserver.api.rpc import MOUNTERS, PROVISIONERS, VIEWERS, Calls, rpc, to
+from metaserver.domain.data_loss import has_loss_marks
 from metaserver.domain.key_scope import check_writer
 from metaserver.domain.ports import UnreachableError
 from metaserver.domain.reach import reached_copysets
+from metaserver.domain.results import RefusedError
 from metaserver.domain.snapshot_index import By, common_ids, ids_after
 from metaserver.domain.touches import NEW_VOLUME, VOLUME
 from metaserver.domain.volume_sizes import asked_size, older_holder
+from metaserver.features.volumes.commands.data_loss import AcknowledgeLoss, check_seen
 from metaserver.features.volumes.commands.labelling import LabelVolume, check_first_labels
 from metaserver.features.volumes.commands.lifecycle import (
     CreateVolume,
@@ -39,7 +42,7 @@ from metaserver.features.volumes.records import Volume, VolumeContent
 from metaserver.features.volumes.resize import resize
 from metaserver.service.acting_key import acting_key, own_pool
 from metaserver.service.clocks import Clocks
-from metaserver.service.metaserver import DEFAULT_POOL
+from metaserver.service.metaserver import DEFAULT_POOL, error_of
 from metaserver.service.passes import in_slices
 
 _LIST_DEFAULT = 1000
@@ -147,6 +150,23 @@ class VolumeCalls(Calls):
         await self._check_unmounted(request.name, request.volume_id, remedy)
         return await self._change_volume(
             RenameVolume(request_id, request.name, request.volume_id, request.new_name)
+        )
+
+    @rpc(PROVISIONERS, VOLUME)
+    async def AcknowledgeLoss(self, request: pb.AcknowledgeLossRequest, _: Any) -> pb.Volume:
+        request_id, volume = request_id_of(request.header), await self._volume_of(request)
+        if has_loss_marks(self._state):
+            return await self._change_volume(
+                AcknowledgeLoss(request_id, request.name, request.volume_id, request.lost_at_ms)
+            )
+        if not volume.loss_mark:
+            return self._volume_message(volume)
+        try:
+            check_seen(volume, request.lost_at_ms)
+        except RefusedError as refused:
+            raise error_of(refused.refusal) from None
+        return await self._change_volume(
+            LabelVolume(request_id, "", volume.volume_id, remove=(LOSS_LABEL,))
         )
 
     @rpc(PROVISIONERS, VOLUME)

@@ -56,6 +56,11 @@ def test_a_reverted_store_has_no_vote_until_it_is_rebuilt(machines, cluster):
     machines.all_run()
 
 
+def acknowledge_losses(cluster):
+    marked = [each for each in cluster.volumes().list() if each.lost_at_ms]
+    return [cluster.volumes().acknowledge_loss(each.name, each.lost_at_ms).name for each in marked]
+
+
 def test_a_reverted_majority_waits_for_the_operator(machines, cluster):
     names = [each.name for each in machines.description.chunkservers]
     cluster.volumes().create("all", 64 * MIB)
@@ -76,6 +81,7 @@ def test_a_reverted_majority_waits_for_the_operator(machines, cluster):
     assert "snapshot_damaged" in codes(cluster)
     assert "majority_reverted" not in codes(cluster)
     cluster.snapshots().delete("all@lost")
+    assert "all" in acknowledge_losses(cluster)
 
 
 def await_election(machines, name):
@@ -117,6 +123,7 @@ def test_two_that_went_on_before_any_witness_yield_to_the_intact_replica(machine
     assert "forked" in told["volumes"]
     assert "forked@s" in told["snapshots"]
     assert read(cluster, "forked") == read(cluster, "forked@s") == NEW
+    assert "forked" in acknowledge_losses(cluster)
     await_health(cluster)
     assert machines.curve("volume", "check", "forked")["differences"] == []
 
@@ -145,6 +152,7 @@ def test_the_current_disks_return_and_only_misled_clients_are_fenced(machines, c
         eventually(held, "a majority waits", holds=lambda found: len(found) >= 2)
         machines.revert(*names)
         machines.launch(*names)
+        assert (name in acknowledge_losses(cluster)) == goes_on
         await_health(cluster)
         with pytest.raises(FencedError) if goes_on else contextlib.nullcontext():
             assert volume.read(0, 4096) == NEW

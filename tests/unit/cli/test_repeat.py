@@ -17,9 +17,9 @@ from curve_py.errors import (
 
 # Verbs of these names create and delete nothing that a script names.
 OTHER_WORDS = """
-    adopt allow attachments check demote diff disallow drain flatten grow headroom label list
-    maintenance move pause promote qos recover rename repair resize resume resync retry rollback
-    run schedules sector-size show sync trace undrain update verify wait
+    acknowledge-loss adopt allow attachments check demote diff disallow drain flatten grow headroom
+    label list maintenance move pause promote qos recover rename repair resize resume resync retry
+    rollback run schedules sector-size show sync trace undrain update verify wait
 """
 # Nouns of diagnosis, and of servers and their disks, whose commands change hosts step by step.
 OTHER_NOUNS = "bench chunkserver disk feature host internal metaserver node scrub security store"

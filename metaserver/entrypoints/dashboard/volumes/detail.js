@@ -40,6 +40,7 @@ export function VolumeDetail({ name, id, status, pools }) {
     <header>
       <div class="row">${heading}${healthOf(condition)}${stateOf(volume, condition)}</div>
       <div class="row">
+        ${volume.lost_at_ms > 0 && html`<${Action} form=${forms.acknowledgeLoss(volume)}>Acknowledge loss<//>`}
         <${Action} form=${forms.resize(volume)}>Resize<//>
         <${Action} form=${forms.limits(volume)}>I/O limits<//>
         <${Action} form=${bulk.label([volume])}>Label<//>

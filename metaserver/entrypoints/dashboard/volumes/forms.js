@@ -62,6 +62,18 @@ export const resize = ({ name, volume_id, size_bytes }) => ({
   },
 });
 
+/** @type {(volume: api.Answer) => Form} */
+export const acknowledgeLoss = ({ name, volume_id, lost_at_ms }) => ({
+  needs: "acknowledge_loss",
+  title: `Acknowledge the loss of data in ${name}`,
+  explanation: `The volume may lack writes, because replicas were given up at ${format.moment(lost_at_ms)}. This ends the report, and restores nothing.`,
+  verb: "Acknowledge",
+  async submit() {
+    await api.acknowledgeLoss({ name, volume_id }, lost_at_ms);
+    return `Acknowledged the loss in ${name}.`;
+  },
+});
+
 /** @type {(source: api.Answer) => Form} The source is a volume or a snapshot. */
 export const clone = (source) => ({
   needs: "clone_volume",

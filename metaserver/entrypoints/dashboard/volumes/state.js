@@ -17,6 +17,7 @@ const TONES = {
   full: "error",
   "not served": "error",
   "load failed": "error",
+  "data lost": "error",
   damaged: "error",
   unavailable: "error",
 };
@@ -47,6 +48,7 @@ export function usedText(condition) {
 export function stateOf(volume, condition) {
   const { attachments, is_share, is_exported, is_standby, load_id, flattening } = volume;
   const isStopped = !condition || ["load failed", "load waits"].includes(condition.health);
+  const hidesLoss = volume.lost_at_ms > 0 && condition?.health !== "data lost";
   const attached = attachments.length
     ? html`<${Badge} tone="ok">attached<//>`
     : html`<${Badge}>detached<//>`;
@@ -59,6 +61,7 @@ export function stateOf(volume, condition) {
       ${is_standby && html`<${Badge}>standby<//>`}
       ${load_id > 0 && html`<${Badge} tone="warn">${isStopped ? "incomplete" : "loading"}<//>`}
       ${volume.move_id > 0 && html`<${Badge} tone="warn">moving to ${volume.moving_to}<//>`}
+      ${hidesLoss && html`<${Badge} tone="error">data lost<//>`}
       ${flattening && html`<${Badge} tone="warn">flattening<//>`}
     </div>`;
 }

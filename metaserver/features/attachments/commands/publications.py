@@ -168,6 +168,31 @@ class PublishVolume(Command[Published]):
     publications_max: int = PUBLICATIONS_MAX_FORMERLY  # refused if there would be more
 
 
+def outdated_nodes(state: MetaState, command: PublishVolume) -> list[str]:
+    """The nodes whose publications the leader ends before it proposes this one.
+
+    A restore of the metadata brings back publications that may have been withdrawn since, and
+    Kubernetes would never withdraw them again. They give way until a client attaches the volume.
+    """
+    volume, restoration = state.find_volume("", command.volume_id), state.restoration
+    if not (volume and restoration) or volume.next_epoch != restoration.first_volume_id + 1:
+        return []
+    try:
+        check_mode(volume, command.mode)
+        need_node(state, command.node_id)
+    except RefusedError:
+        return []
+    single_node = command.single_node or command.mode is AttachMode.EXCLUSIVE
+
+    def is_in_the_way(other: Publication) -> bool:
+        if other.node_id == command.node_id:
+            return (other.mode, other.single_node) != (command.mode, single_node)
+        return single_node or other.single_node
+
+    restored = (each for each in volume.publications if each.published_at_ms < restoration.at_ms)
+    return [each.node_id for each in restored if is_in_the_way(each)]
+
+
 def node_and_mode(command: PublishVolume) -> str:
     return f"to {command.node_id}, {command.mode}"
 
@@ -244,7 +269,7 @@ def from_node(command: Any) -> str:
     return f"from {command.node_id or 'all nodes'}"
 
 
-@handles(UnpublishVolume, VOLUME_ID, fates.ACCESS_ENDED, "volume.unpublish", from_node)
+@handles(UnpublishVolume, VOLUME_ID, fates.ATTACHMENTS, "volume.unpublish", from_node)
 def unpublish_volume(state: MetaState, command: UnpublishVolume) -> Unpublished:
     """From one node, or with an empty `node_id` from all that it is published to."""
     volume = state.volumes.get(command.volume_id)

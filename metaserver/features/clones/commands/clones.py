@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from curve_py.types import CHUNK_BYTES
 from metaserver.domain import fates, mirrors, quotas, schedules
 from metaserver.domain.command import QUIET, Command, handles
+from metaserver.domain.data_loss import inherited_loss
 from metaserver.domain.event_texts import Text, volume_name
 from metaserver.domain.fencing import without_attachments
 from metaserver.domain.labels import labels_of_copy
@@ -123,6 +124,7 @@ def clone_volume(state: MetaState, command: CloneVolume) -> Volume:
         source_name=source.name,
         schedules=own_schedules,
         origin=origin,
+        lost_at_ms=inherited_loss(state, source),
     )
     state.put_volume(clone)
     state.lineage.branch(clone.volume_id, parent.volume_id)
@@ -152,7 +154,11 @@ def _copy_to_pool(
     content = Content("snapshot", str(snapshot.volume_id), snapshot.size_bytes)
     share = facts_of(snapshot).share
     remote = Remote(source.name)
-    return loads.begin_load(state, wanted, remote, content, share, origin, snapshot.volume_id)
+    clone = loads.begin_load(state, wanted, remote, content, share, origin, snapshot.volume_id)
+    if lost_at_ms := inherited_loss(state, source):
+        clone = replace(clone, lost_at_ms=lost_at_ms)
+        state.put_volume(clone)
+    return clone
 
 
 def _base_of(state: MetaState, volume: Volume, base_id: int) -> Volume:
@@ -230,6 +236,8 @@ def branch_back(state: MetaState, volume: Volume, snapshot: Volume) -> Volume:
         sector_bytes=snapshot.sector_bytes,
         branch=branch,
         version=branch.serial,
+        # A mark in a label stays, because the snapshots of that time could get none.
+        lost_at_ms=inherited_loss(state, snapshot),
     )
     state.put_volume(volume)
     state.lineage.branch(volume.volume_id, snapshot.volume_id)

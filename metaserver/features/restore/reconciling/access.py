@@ -1,7 +1,8 @@
-"""Ends all attachments and publications of a backup, and restarts its shares and exports.
+"""Ends all attachments of a backup, reviews its publications, and restarts its shares and exports.
 
-The backup cannot say which client has a volume now, so no client keeps one (R12). Share servers and
-gateways get a new generation, and attach again by themselves. Pure, any thread.
+The backup cannot say which client has a volume now, so no client keeps one (R12). A publication
+only permits a new attach, so it can stay. Share servers and gateways get a new generation, and
+attach again by themselves. Pure, any thread.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Set
 from dataclasses import replace
 
+from metaserver.domain.key_scope import has_lost_pool
 from metaserver.domain.limits import TRASH_SECONDS_MAX
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.state import MetaState
@@ -17,6 +19,7 @@ from metaserver.features.attachments.records import Fence
 from metaserver.features.restore.reconciling.numbers import Numbers
 from metaserver.features.restore.records import Difference
 from metaserver.features.shares.records import Share, ShareStep
+from metaserver.features.volumes.records import Volume
 
 
 def end_attachments(state: MetaState, survey: Survey, numbers: Numbers, unread: Set[int]) -> None:
@@ -39,9 +42,38 @@ def end_attachments(state: MetaState, survey: Survey, numbers: Numbers, unread: 
                 version=state.counters.version,
                 next_epoch=numbers.wide + 1,
                 attachments=(),
-                publications=(),
             )
         )
+
+
+def review_publications(state: MetaState) -> Iterator[Difference]:
+    """Keeps those that are safe even if they are stale. Call it before `restart_exports`."""
+    for volume in [each for each in state.volumes.values() if each.publications]:
+        if volume.volume_id in state.shares:  # its server gets a new one
+            state.put_volume(replace(volume, publications=()))
+            continue
+        kept = []
+        for each in volume.publications:
+            published = f"published to node {each.node_id}, {each.mode}"
+            if obstacle := _obstacle(state, volume, each.node_id):
+                text = f"'{volume.name}' is no longer {published}, because {obstacle}."
+                remedy = "Publish it again if the node needs it; on Kubernetes, restart its Pods."
+                yield Difference("publication_ended", volume.name, text, remedy)
+            else:
+                kept.append(each)
+                text = f"'{volume.name}' is {published}, as it last was known to be."
+                yield Difference("publication_restored", volume.name, text)
+        state.put_volume(replace(volume, publications=tuple(kept)))
+
+
+def _obstacle(state: MetaState, volume: Volume, node_id: str) -> str:
+    if volume.volume_id in state.exports:  # it would repeat its old writes, past every fence
+        return "a former NVMe host would reconnect by itself"
+    if volume.snapshot and volume.snapshot.damaged:
+        return "the snapshot is damaged"
+    if has_lost_pool(state, node_id, state.pools[volume.pool_id].name):
+        return "the node's key was revoked"
+    return ""
 
 
 def in_use(state: MetaState, survey: Survey) -> Iterator[Difference]:

@@ -30,6 +30,7 @@ class ChangedVolumes:
         self._state, self._survey = state, survey
         self._unread = unread
         self._backup_version = backup_version
+        self.shortened: set[int] = set()  # copysets that have lost a cut which the backup knows
 
     def run(self) -> Iterator[Difference]:
         state = self._state
@@ -92,6 +93,10 @@ class ChangedVolumes:
             lacking &= self._survey.traces(facts.volume_id).keys()
         if lacking and not facts.damaged:
             self._state.put_volume(replace(snapshot, snapshot=replace(facts, damaged=True)))
+            if snapshot.hidden:
+                return
+            if facts.serial <= self._backup_version:
+                self.shortened |= lacking
             yield Difference(
                 "snapshot_damaged",
                 snapshot.name,

@@ -12,9 +12,12 @@ from dataclasses import asdict, replace
 from curve_py.rules.placement import CHUNK_BYTES, region_of
 from curve_py.sizes import format_size
 from curve_py.types import SECTOR_BYTES
+from metaserver.domain.data_loss import inherited_loss
 from metaserver.domain.labels import labels_of_copy
+from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.reach import copyset_count, reached_copysets, region_count
 from metaserver.domain.results import Reason, RefusedError
+from metaserver.domain.serials import is_hidden_serial
 from metaserver.domain.state import MetaState
 from metaserver.domain.survey import SeenLayer
 from metaserver.features.attachments.records import NO_EPOCHS
@@ -38,10 +41,17 @@ class NewVolumes:
     """Changes the state in place, once. The state still has all volumes of the backup."""
 
     def __init__(
-        self, state: MetaState, survey: Sides, stated: Stated, at_ms: int, left: Sequence[Volume]
+        self,
+        state: MetaState,
+        survey: Sides,
+        stated: Stated,
+        at_ms: int,
+        left: Sequence[Volume],
+        backup_version: int,
     ) -> None:
         """`left` has the places that moved volumes had, and where their clones still are."""
         self._state, self._survey, self._stated, self._at_ms = state, survey, stated, at_ms
+        self._backup_version = backup_version
         self._known = dict(state.volumes)
         self._layouts: dict[int, dict[Layout, None]] = {i: {} for i in state.pools}
         for volume in (*self._known.values(), *left):
@@ -149,7 +159,8 @@ class NewVolumes:
             fenced_seq=0,
             attachments=(),
             snapshot=Snapshot(own.owner_id, own.serial) if own.is_snapshot else None,
-            hidden=own.loading,
+            hidden=self._is_hidden(own),
+            lost_at_ms=inherited_loss(state, ancestor) if ancestor else 0,
             moves=moves_in(survey.data_id(volume_id)),
             **asdict(layout),
         )
@@ -163,6 +174,8 @@ class NewVolumes:
         source = state.volumes.get(base.name_id or base.owner_id)
         if source and source.copy_of:
             source = state.volumes.get(source.copy_of, source)
+        elif source and source.hidden and source.snapshot:  # the clone of a volume
+            source = state.volumes.get(source.snapshot.volume_id, source)
         return replace(
             volume,
             source_id=source.volume_id if source else base.name_id or base.owner_id,
@@ -192,8 +205,15 @@ class NewVolumes:
                 return first_chunk * CHUNK_BYTES + column * layout.stripe_unit_bytes
         return snapshot.size_bytes
 
+    def _is_hidden(self, layer: SeenLayer) -> bool:
+        """The leader discards a hidden snapshot, so a doubtful one is taken for a user's."""
+        is_telling = self._state.log_version >= LOG_0_7 and layer.serial > self._backup_version
+        return layer.loading or (
+            layer.is_snapshot and is_telling and is_hidden_serial(layer.serial)
+        )
+
     def _name(self, layer: SeenLayer) -> str:
-        name = f"{'.' if layer.loading else ''}recovered-{layer.name_id}"
+        name = f"{'.' if self._is_hidden(layer) else ''}recovered-{layer.name_id}"
         if layer.is_snapshot:
             owner = self._state.volumes.get(layer.owner_id)
             prefix = owner.name if owner and owner.is_plain else f"recovered-{layer.owner_id}"
@@ -236,7 +256,7 @@ def _report_rivals(volume_id: int, layouts: Sequence[Layout]) -> Difference:
 
 def _report(volume: Volume) -> Iterator[Difference]:
     name = volume.name
-    if volume.snapshot:
+    if volume.is_listed_snapshot:
         size = format_size(volume.size_bytes)
         text = f"A snapshot was taken. It is now '{name}', with {size}, which covers all its data."
         yield Difference("snapshot_recovered", name, text)

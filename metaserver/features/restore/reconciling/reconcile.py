@@ -28,6 +28,7 @@ from metaserver.features.restore.reconciling.changed_volumes import ChangedVolum
 from metaserver.features.restore.reconciling.copysets import CopysetReconciler
 from metaserver.features.restore.reconciling.layer_tree import rebuild_lineage
 from metaserver.features.restore.reconciling.layouts import Stated
+from metaserver.features.restore.reconciling.losses import forced_copysets, mark_losses
 from metaserver.features.restore.reconciling.moved_volumes import (
     MovedVolumes,
     count_moves,
@@ -61,7 +62,7 @@ def reconcile(
             "metaservers, that these have the present keyring, and that no old metaserver runs.",
         )
     _check_one_founding(survey)
-    backup_version = state.counters.version
+    backup_version, forced = state.counters.version, forced_copysets(state, survey)
     state.counters = counters_after(state, survey, numbers)
     forget_targets(state)
     survey = Sides(state, survey)
@@ -74,13 +75,15 @@ def reconcile(
     copysets = CopysetReconciler(state, survey, numbers.at_ms)
     differences = list(copysets.run())
     moved = MovedVolumes(state, survey, copysets.unread, numbers.at_ms)
+    changed = ChangedVolumes(state, survey, copysets.unread, backup_version)
     differences += [
         *moved.run(),
-        *NewVolumes(state, survey, stated, numbers.at_ms, moved.left).run(),
-        *ChangedVolumes(state, survey, copysets.unread, backup_version).run(),
+        *NewVolumes(state, survey, stated, numbers.at_ms, moved.left, backup_version).run(),
+        *changed.run(),
         *reconcile_transfers(state, survey, numbers),
         *halt_mirrors(state),
         *delay_schedules(state, numbers.at_ms),
+        *access.review_publications(state),
         *access.restart_exports(state),
         *access.restart_shares(state, numbers),
         *access.hold_trash(state, numbers),
@@ -88,6 +91,7 @@ def reconcile(
     count_moves(state, survey)
     rebuild_lineage(state, survey)
     access.end_attachments(state, survey, numbers, copysets.unread)
+    differences += mark_losses(state, forced | changed.shortened, numbers.at_ms)
     return differences
 
 

@@ -35,8 +35,12 @@ def placements_of(state: MetaState, snapshot: Volume) -> list[Volume]:
     copies = (copy for i in ids if (copy := state.volumes[i]).moves == snapshot.moves)
     return [
         snapshot,
-        *(c for c in copies if c.snapshot and not c.is_pending and not c.snapshot.damaged),
+        *(c for c in copies if c.snapshot and not (c.is_pending or _is_spoiled(c))),
     ]
+
+
+def _is_spoiled(copy: Volume) -> bool:
+    return facts_of(copy).damaged or bool(copy.lost_at_ms)
 
 
 def load_of(state: MetaState, snapshot: Volume) -> int:
@@ -67,7 +71,7 @@ def copies_max(state: MetaState, snapshot: Volume) -> int:
 def is_needed(state: MetaState, copy: Volume) -> bool:
     """Of a finished copy. An unused one goes once another placement is at most half full."""
     original = state.volumes.get(copy.copy_of)
-    if original is None or original.moves != copy.moves or facts_of(copy).damaged:
+    if original is None or original.moves != copy.moves or _is_spoiled(copy):
         return False
     others = (each for each in placements_of(state, original) if each.volume_id != copy.volume_id)
     return load_of(state, copy) > 0 or all(

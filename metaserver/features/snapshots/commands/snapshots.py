@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from curve_py.types import POLICY_MARK
 from metaserver.domain import fates, mirrors, policies, pool_moves, schedules, transfers
 from metaserver.domain.command import QUIET, Command, handles
+from metaserver.domain.data_loss import inherited_loss
 from metaserver.domain.event_texts import Text, joined, volume_name
 from metaserver.domain.export_fencing import end_export
 from metaserver.domain.fencing import without_attachments
@@ -23,6 +24,7 @@ from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_6, since
 from metaserver.domain.old_formats import has_guards
 from metaserver.domain.reach import remove_volume
 from metaserver.domain.results import Done, PostponedError, Reason, RefusedError, refuse_invalid
+from metaserver.domain.serials import cut_serial
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING, SNAPSHOT, SNAPSHOT_ID, VOLUME_ID, Touches
@@ -169,7 +171,7 @@ def begin_snapshots(state: MetaState, command: BeginSnapshots) -> SnapshotsTaken
         ids.append(snapshot.volume_id)
         facts = Snapshot(
             volume.volume_id,
-            serial=state.next_version(),
+            serial=cut_serial(state, hidden=command.hidden),
             attempt=command.attempt,
             group=command.group or (f"group-{command.attempt:x}" if len(volumes) > 1 else ""),
             schedule=command.schedule,
@@ -184,6 +186,7 @@ def begin_snapshots(state: MetaState, command: BeginSnapshots) -> SnapshotsTaken
                 snapshot=facts,
                 hidden=command.hidden,
                 copy_of=volume.copy_of,
+                lost_at_ms=inherited_loss(state, volume),
             )
         )
     return SnapshotsTaken(tuple(ids))

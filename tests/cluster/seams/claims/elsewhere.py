@@ -10,6 +10,9 @@ _READING = {
 
 # The test, below tests/, that compares the reports of these commands with what they have done.
 TESTS = {
+    "cluster/test_data_loss.py::test_a_host_is_given_up_and_the_team_learns_what_it_has_lost": [
+        "volume acknowledge-loss"
+    ],
     "cluster/hosts/test_claims.py::"
     "test_a_lost_host_is_fenced_and_only_unused_volumes_are_called_free": ["host remove"],
     "cluster/hosts/test_claims.py::test_disks_name_their_pools_and_a_removed_host_is_not_set_up": [

@@ -46,7 +46,7 @@ class Losses:
         for volume in world.volumes:
             if volume in self.accepted or self.is_metadata_restored:
                 world.detach(volume, is_fenced=True)
-            elif self._is_exposed(volume):
+            elif self.is_exposed(volume):
                 world.detach(volume)
             if volume in self.accepted:
                 before = volume.content
@@ -55,7 +55,7 @@ class Losses:
         self.accepted.clear()
         self.is_metadata_restored = False
 
-    def _is_exposed(self, record: Volume | Snapshot) -> bool:
+    def is_exposed(self, record: Volume | Snapshot) -> bool:
         """A reverted majority may have gone on without a witness, which fences its users (R21)."""
         return 2 * self.unwitnessed_count > getattr(record, "volume", record).pool.replica_count
 
@@ -68,7 +68,7 @@ class Losses:
             assert user.error, f"the old attachment of {record.name} is not fenced"
             with pytest.raises(FencedError):
                 user.handle.read(0, 4096)
-        elif isinstance(user.error, FencedError) and self._is_exposed(record):
+        elif isinstance(user.error, FencedError) and self.is_exposed(record):
             world.note(f"a reverted majority without a witness has fenced {record.name}")
         else:
             assert not user.error, f"the I/O of {record.name} has failed: {user.error!r}"

@@ -73,6 +73,8 @@ class Operator:
                 return self._has_tried_all_before(finding, remedy)
             case "decision" if _deletes_snapshot(remedy.steps[0]):
                 return True  # the step checks that its loss was accepted
+            case "decision" if finding.code == "data_lost":
+                return True  # truth.py checks that its loss was accepted
             case "decision":  # which of two histories to keep; the first will do
                 return any("--accept-loss" in step.argv for step in remedy.steps)
         return False

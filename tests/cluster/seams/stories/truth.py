@@ -386,6 +386,15 @@ def _is_filled(truth: Truth, finding: Finding) -> bool:
     return bool(truth.world.part(Fillers))
 
 
+@claim("data_lost")
+def _may_have_lost_writes(truth: Truth, finding: Finding) -> bool:
+    losses = truth.world.part(Losses)
+    named = [each for each in truth.world.volumes if finding.subject in (each.name, "")]
+    if not named:  # The model has no volumes in the trash, and none that only fill a pool.
+        return bool(losses.accepted or losses.unwitnessed_count)
+    return any(each in losses.accepted or losses.is_exposed(each) for each in named)
+
+
 @claim("snapshot_damaged")
 def _was_given_up(truth: Truth, finding: Finding) -> bool:
     snapshots = truth.world.snapshots

@@ -153,6 +153,7 @@ async def volumes(rpc, rest, url):
     await rest("GET /snapshots/{name}", "w@a")
     await rest("POST /volumes/{name}/resize", "w", {"size": "2GiB"})
     await rest("POST /volumes/{name}/sector-size", "d", {"sector_size": 512})
+    await rest("POST /volumes/{name}/acknowledge-loss", "w", {"lost_at_ms": 1})
     await rest("PATCH /volumes/{name}/labels", "w", {"labels": {"a": "b"}})
     await rest("PATCH /volumes/{name}/qos", "w", {"iops": 1000})
     await rest("POST /volumes/{name}/schedules", "w", {"every": "1d", "keep": 1})

@@ -105,3 +105,18 @@ def test_a_store_that_has_lost_a_replica_no_longer_leads_it():
     assert health.leader_of(COPYSET)
     health.record(STORES[0], 2, 0, pb.StoreReport(), 0, "")
     assert not health.leader_of(COPYSET)
+
+
+def test_a_removal_marks_volumes_only_if_no_silent_store_can_undo_the_loss():
+    for letters, expected in {"s": True, "srw": True, "sdw": True, "ssw": False}.items():
+        evidence = evidence_of(letters)
+        assert evidence.is_lost_with(evidence.tables.copysets[COPYSET], STORES[0]) == expected
+    evidence = evidence_of("lsw", awaited=STORES[1:2])
+    assert evidence.is_lost_with(evidence.tables.copysets[COPYSET], STORES[1])
+
+
+def test_only_finished_replicas_of_one_history_vouch_for_snapshots():
+    vouching = dict.fromkeys(("rrw", "rdw", "ddd"), True)
+    for letters, expected in (vouching | dict.fromkeys(("r", "rrf", "rrs", "clw"), False)).items():
+        evidence = evidence_of(letters)
+        assert evidence.keeps_snapshots(evidence.tables.copysets[COPYSET]) == expected, letters

@@ -15,7 +15,7 @@ from curve_py.types import CHUNK_BYTES, ENCRYPTED_LABEL, REGION_CHUNKS
 from metaserver.domain import fates, machine
 from metaserver.domain.cluster import InitCluster
 from metaserver.domain.codec import encode_command
-from metaserver.domain.log_version import LOG_0_4
+from metaserver.domain.log_version import LOG_0_4, LOG_0_6, LOG_0_7
 from metaserver.domain.ports import CopysetOutcome, UnreachableError
 from metaserver.domain.results import Refusal, RefusedError
 from metaserver.domain.state import MetaState
@@ -30,6 +30,11 @@ from metaserver.domain.survey import (
     Survey,
 )
 from metaserver.features.attachments.commands.attaching import AttachVolume
+from metaserver.features.attachments.commands.publications import (
+    PublishVolume,
+    RegisterNode,
+    outdated_nodes,
+)
 from metaserver.features.attachments.maps import Maps
 from metaserver.features.attachments.records import AttachMode, Fence, Publication
 from metaserver.features.chunkservers.commands.lives import RegisterChunkserver
@@ -49,11 +54,15 @@ from metaserver.features.restore.reconciling.reconcile import reconcile
 from metaserver.features.restore.records import Difference, Restoration
 from metaserver.features.shares.records import Share, ShareDirectory
 from metaserver.features.snapshots.commands.image_copies import COPY_PLACEMENTS
-from metaserver.features.snapshots.commands.snapshots import BeginSnapshots, NewSnapshot
+from metaserver.features.snapshots.commands.snapshots import (
+    BeginSnapshots,
+    FinishSnapshots,
+    NewSnapshot,
+)
 from metaserver.features.transfers.records import Content, Remote, TransferState
 from metaserver.features.trash.commands import ExpireVolume, RestoreVolume
 from metaserver.features.volumes.commands.lifecycle import CreateVolume, DeleteVolume
-from metaserver.features.volumes.records import VolumeContent
+from metaserver.features.volumes.records import VolumeContent, facts_of
 from metaserver.service.health import Health
 
 NOW_MS = 1_800_000_000_000
@@ -492,6 +501,61 @@ def test_stale_permissions_and_orders_of_shares_and_exports_end(scene):
     share = state.shares[1]
     assert (state.exports, state.published_to("node"), share.directories) == ({}, 0, ())
     assert all(10**6 < number < 2**32 for number in (share.generation, share.next_directory_id))
+
+
+def test_a_publication_is_back_and_gives_way_until_the_volume_is_attached(scene):
+    def publishing(node_id):
+        return PublishVolume(b"", 1, 1, node_id, AttachMode.EXCLUSIVE, True)
+
+    for node_id in ("old", "new"):
+        scene.do(RegisterNode(b"", 1, node_id, "z"))
+    scene.do(publishing("old"))
+    attaching = AttachVolume(b"", 1, "a", 0, AttachMode.EXCLUSIVE, "agent", True, "old", True)
+    epoch = scene.do(attaching).attachment.epoch
+    assert outdated_nodes(scene.backup, publishing("new")) == []
+    state, kinds = scene.restored()
+    state.restoration = Restoration(b"", NOW_MS, Numbers(NOW_MS).wide, ())
+    volume = state.volumes[1]
+    assert (kinds, state.published_to("old")) == (["publication_restored"], 1)
+    assert (volume.attachments, volume.fence.admits(epoch)) == ((), False)
+    ended = {node: outdated_nodes(state, publishing(node)) for node in ("old", "new", "unknown")}
+    assert ended == {"old": [], "new": ["old"], "unknown": []}
+    assert machine.execute(state, attaching).attachment
+    assert outdated_nodes(state, publishing("new")) == []
+
+
+@pytest.mark.parametrize("version", [LOG_0_6, LOG_0_7])
+@pytest.mark.parametrize("hidden", [False, True])
+def test_a_later_hidden_snapshot_stays_hidden_if_its_serial_proves_it(scene, version, hidden):
+    scene.backup.raise_log_version(version)
+    scene.backup.counters.version = 63
+    later = restore([dump(scene.backup)])
+    taking = BeginSnapshots(7, 1, (NewSnapshot("a", 0, "s"),), hidden=hidden)
+    (number,) = machine.execute(later, taking).snapshot_ids
+    for region in (0, 1):
+        scene.cut(home(PLACE, region), number, facts_of(later.volumes[number]).serial)
+    state, kinds = scene.restored()
+    is_proved = hidden and version == LOG_0_7
+    assert (state.volumes[number].hidden, "snapshot_recovered" in kinds) == (
+        is_proved,
+        not is_proved,
+    )
+
+
+@pytest.mark.parametrize("version", [LOG_0_6, LOG_0_7])
+def test_a_copyset_that_has_lost_a_known_cut_has_lost_writes_too(scene, version):
+    scene.backup.raise_log_version(version)
+    scene.backup.put_volume(replace(scene.backup.volumes[1], fence_seq=1, fenced_seq=1))
+    (number,) = scene.do(BeginSnapshots(7, 1, (NewSnapshot("a", 0, "s"),))).snapshot_ids
+    scene.do(FinishSnapshots(b"", 7))
+    serial = facts_of(scene.backup.volumes[number]).serial
+    scene.cut(home(PLACE), number, serial)
+    state, kinds = scene.restored()
+    assert "data_lost" in kinds
+    assert (state.volumes[1].loss_mark, state.log_version) == (NOW_MS, version)
+    assert bool(state.volumes[1].lost_at_ms) == (version == LOG_0_7)
+    scene.cut(home(PLACE, 1), number, serial)
+    assert not scene.restored()[0].volumes[1].loss_mark
 
 
 def test_the_trash_of_a_backup_does_not_expire_by_its_old_time(scene):

@@ -127,6 +127,8 @@ def troubled_volumes():
     status = pb.ClusterStatus(long_migrations=["v"], log_awaits_enable=True)
     status.snapshots.damaged_names.append("v@s")
     status.snapshots.damaged_count = 2
+    status.data_losses.volumes.add(name="v", lost_at_ms=1)
+    status.data_losses.count = 2
     for kind in ("lost", "is_snapshot", "is_hidden", "is_trashed"):
         status.unreadable.add(name="v", ranges=[{"size_bytes": 4096}], **{"lost": True, kind: True})
     status.unreadable.add(name="v", ranges=[{"size_bytes": 4096}])

@@ -1,0 +1,27 @@
+"""What every interface says about a volume or a snapshot that has lost data. Pure, any thread."""
+
+from __future__ import annotations
+
+import shlex
+from datetime import UTC, datetime
+
+from curve_py.chart import curve_command
+
+LOST_HEALTH = "data lost"  # of a volume's condition
+
+
+def loss_cause(lost_at_ms: int) -> str:
+    """Completes a sentence whose subject is the volume."""
+    when = datetime.fromtimestamp(lost_at_ms // 1000, UTC)
+    return (
+        f"may lack acknowledged writes, because replicas were given up on {when:%Y-%m-%d} at "
+        f"{when:%H:%M} UTC."
+    )
+
+
+def loss_problem(name: str, lost_at_ms: int) -> str:
+    command = curve_command(f"volume acknowledge-loss {shlex.quote(name)} {lost_at_ms}")
+    return (
+        f"It {loss_cause(lost_at_ms)} Go back to a whole snapshot or a backup, or check the data "
+        f"and run `{command}`."
+    )
