@@ -8,6 +8,8 @@ from __future__ import annotations
 import os
 from dataclasses import dataclass
 
+from curve_py.command_text import command_text
+
 ENV_RELEASE = "POD_RELEASE"  # NAMESPACE/RELEASE
 RECOVERING = "docs/guides/kubernetes-recovering.md"
 
@@ -38,16 +40,19 @@ def by_place(on_hosts: str, on_kubernetes: str) -> str:
     return on_kubernetes if own_release() else on_hosts
 
 
-def curve_command(words: str) -> str:
-    """The command line for a user. In a Pod of the chart, that user has only kubectl."""
-    if chart := chart_of(own_release()):
-        return f"kubectl -n {chart.namespace} exec service/{chart.name}-metaserver -- curve {words}"
-    return f"curve {words}"
+def curve_command(template: str, *values: object) -> str:
+    """As `command_text`, after the word curve. In a Pod of the chart, the user has only kubectl."""
+    return _inside("service/{}-metaserver") + command_text("curve " + template, *values)
 
 
-def operator_command(words: str) -> str:
+def operator_command(template: str, *values: object) -> str:
     """Like `curve_command`, for the program `curve-operator`."""
-    command = f"curve-operator {words}"
+    return _inside("deployment/{}-operator") + command_text("curve-operator " + template, *values)
+
+
+def _inside(workload: str) -> str:
     if chart := chart_of(own_release()):
-        return f"kubectl -n {chart.namespace} exec deployment/{chart.name}-operator -- {command}"
-    return command
+        return command_text(
+            "kubectl -n {} exec {} -- ", chart.namespace, workload.format(chart.name)
+        )
+    return ""

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from enum import StrEnum
 
+from curve_py.command_text import command_text
+
 
 class ErrorKind(StrEnum):
     """Stable names; `curve --json` prints them."""
@@ -246,7 +248,9 @@ def pool_full_error(pool: str, volume: str) -> NoSpaceError:
     """The error for an operation on `volume` that failed because its pool has no free space."""
     return NoSpaceError(
         f"Pool '{pool}' is full, so volume '{volume}' cannot store more data.",
-        "Delete volumes or snapshots, add a chunkserver, or run "
-        f"`curve volume headroom {volume}` and then delete files in the volume. "
-        "Outside Kubernetes, run fstrim afterwards.",
+        command_text(
+            "Delete volumes or snapshots, add a chunkserver, or run `curve volume headroom {}` "
+            "and then delete files in the volume. Outside Kubernetes, run fstrim afterwards.",
+            volume,
+        ),
     )

@@ -9,11 +9,11 @@ from __future__ import annotations
 
 import base64
 import re
-import shlex
 import zlib
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from curve_py.command_text import command_text
 from curve_py.errors import InvalidError
 from curve_py.types import SECTOR_BYTES
 from curve_py.user_files import decode_text, expand_home, key_words
@@ -141,7 +141,7 @@ def connect_command(
         words.append("--dhchap-secret=HOST_KEY")
     if controller_key:
         words.append("--dhchap-ctrl-secret=CONTROLLER_KEY")
-    return shlex.join(words)
+    return command_text("{}", words)
 
 
 def _with_checksum(secret: bytes) -> bytes:

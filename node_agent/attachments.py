@@ -14,6 +14,7 @@ from collections.abc import Callable
 from curve_py.backoff import Backoff
 from curve_py.client import AsyncCluster, AsyncVolume, AttachMode
 from curve_py.client.core.attachment import DETACH_SECONDS, attach_request
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, CurveError, FencedError, NotFoundError
 from curve_py.proto import agent_pb2, meta_pb2
 from curve_py.records.volumes import VolumeInfo, volume_info
@@ -80,17 +81,24 @@ class Attachments:
         if volume.is_share:  # even a steal would only get the device that the server has mounted
             raise ConflictError(
                 f"Volume '{volume.name}' is a share, which this node serves.",
-                f"`curve volume repair {volume.name}` repairs its file system. For other work, "
-                "attach it with --steal on another node, or after stopping this node's share "
-                "server. On a cluster of `curve up`, --steal is enough.",
+                command_text(
+                    "`curve volume repair {}` repairs its file system. For other work, attach it "
+                    "with --steal on another node, or after stopping this node's share server. "
+                    "On a cluster of `curve up`, --steal is enough.",
+                    volume.name,
+                ),
             )
         if not request.steal:
             raise ConflictError(
                 f"Volume '{volume.name}' is published to this node, and will be taken away from it "
                 "with all that is attached here.",
-                "End the pods that use it and try again once `curve volume show` names no node; "
-                "where Kubernetes has forgotten it, use "
-                f"`curve volume unpublish {volume.name} --node {node_id}`.",
+                command_text(
+                    "End the pods that use it and try again once `curve volume show` names no "
+                    "node; where Kubernetes has forgotten it, use `curve volume unpublish {} "
+                    "--node {}`.",
+                    volume.name,
+                    node_id,
+                ),
             )
 
     async def _check_other_agents(self, record: Record) -> None:

@@ -19,6 +19,7 @@ from curve_py import supervisor
 from curve_py.access.credential import Credential
 from curve_py.access.key import Key
 from curve_py.backoff import jittered
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, CurveError, InvalidError, NotFoundError
 from curve_py.files import sync_folder, write_durably
 from curve_py.host_errors import explain
@@ -155,7 +156,9 @@ class Persistence:
         if not published and isinstance(self._credential.held(), Key):
             raise ConflictError(
                 "After a reboot, this node's key could attach only what is published to it.",
-                f"Run first: curve volume publish {volume.name} --node {self._node_id}",
+                command_text(
+                    "Run first: curve volume publish {} --node {}", volume.name, self._node_id
+                ),
             )
         if known := self._entries.get(volume.uuid):
             return replace(known, published=published)
@@ -163,7 +166,8 @@ class Persistence:
             if may_collide(volume.name, other.name):
                 raise ConflictError(
                     f"{self._links.path(other.name)} belongs to another persistent volume.",
-                    f"Run `curve volume detach {other.name}`, or rename '{volume.name}'.",
+                    command_text("Run `curve volume detach {}`, ", other.name)
+                    + f"or rename '{volume.name}'.",
                 )
         await asyncio.to_thread(self._links.check_free, volume.name)
         return _Entry(volume.name, volume.id, volume.uuid, published=published)

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import os
 
+from curve_py.command_text import command_text
 from curve_py.errors import BusyError, ConflictError, CurveTimeoutError
 from curve_py.linux.device_users import describe_users
 from curve_py.luks.mappings import find_mappings
@@ -87,7 +88,7 @@ async def _open_error(served: Served) -> ConflictError:
     if await asyncio.to_thread(find_mappings, served.record.volume_uuid):
         return ConflictError(
             f"{served.device} of volume '{name}' is open: it is decrypted. {users}".strip(),
-            f"Unmount it, and run: curve volume detach {name}",
+            command_text("Unmount it, and run: curve volume detach {}", name),
         )
     return ConflictError(
         f"{served.device} of volume '{name}' is open. {users or _UNSEEN}",

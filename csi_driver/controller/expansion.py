@@ -6,6 +6,7 @@ from csi_driver.failures import out_of_range
 from csi_driver.pools import Pools
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.request.capacity import grown_size, with_header
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, NoSpaceError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.share_pb2 import Share
@@ -29,10 +30,16 @@ async def refuse_slip(client: AsyncMetaClient, volume: pb.Volume | Share, size_b
         return
     noun = "share" if isinstance(volume, Share) else "volume"
     raise out_of_range(
-        f"{format_size(size_bytes)} looks like a typing error: a claim in pool '{pool.name}' grows "
-        f"to at most {format_size(limit_bytes)}, which is {SLIP_FACTOR} times the pool's capacity. "
-        "Nothing was changed; lower the claim's request. If you do want this size, which cannot be "
-        f"undone, run `curve {noun} resize {volume.name} {size_bytes >> 20}MiB`."
+        f"{format_size(size_bytes)} looks like a typing error: a claim in pool '{pool.name}' "
+        f"grows to at most {format_size(limit_bytes)}, which is {SLIP_FACTOR} times the "
+        "pool's capacity. "
+        + command_text(
+            "Nothing was changed; lower the claim's request. If you do want this size, which "
+            "cannot be undone, run `curve {} resize {} {}MiB`.",
+            noun,
+            volume.name,
+            size_bytes >> 20,
+        )
     )
 
 

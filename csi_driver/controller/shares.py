@@ -35,6 +35,7 @@ from csi_driver.share_records import (
     wait_for_share,
 )
 from curve_py.client.core.attachment import FENCE_SECONDS
+from curve_py.command_text import command_text
 from curve_py.errors import ExistsError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import share_pb2 as pb
@@ -128,8 +129,11 @@ class ShareController:
         if share is None:
             if not kind.share_bytes:
                 raise invalid(
-                    f"There is no share '{kind.share}'. Give the StorageClass a shareSize, or run "
-                    f"`curve share create {kind.share} SIZE`."
+                    f"There is no share '{kind.share}'. "
+                    + command_text(
+                        "Give the StorageClass a shareSize, or run `curve share create {} SIZE`.",
+                        kind.share,
+                    )
                 )
             share_bytes = _new_share_bytes(kind)
             _check_fits(size_bytes, kind.share, _limit(share_bytes, wanted.parameters.auto_grow))

@@ -16,6 +16,7 @@ from csi_driver.move_in.application import check_may_stop, note_users, pull_secr
 from csi_driver.move_in.copier_pod import copier_pod
 from csi_driver.move_in.gate import POLICIES
 from csi_driver.move_in.record import Plan
+from curve_py.command_text import command_text
 from curve_py.errors import (
     ConflictError,
     ForbiddenError,
@@ -150,9 +151,10 @@ def choose_resources(api: Api, plan: Plan, memory: str) -> None:
         refusals.append(refusal.message)
     remedy = "Allow one more Pod in the namespace during the move. --memory sets its limit."
     if "PodSecurity" in refusals[0]:
-        remedy = (
-            "Only root can keep the files' owners. For the time of the move, run: kubectl label "
-            f"--overwrite namespace {api.namespace} pod-security.kubernetes.io/enforce=baseline"
+        remedy = command_text(
+            "Only root can keep the files' owners. For the time of the move, run: kubectl "
+            "label --overwrite namespace {} pod-security.kubernetes.io/enforce=baseline",
+            api.namespace,
         )
     raise ForbiddenError(f"The copier cannot run. {refusals[0]}", remedy)
 
@@ -236,9 +238,13 @@ def pull_secret_advice(api: Api, plan: Plan) -> str:
     if not plan.pull_secrets:
         return ""
     return (
-        f"The copier may be unable to pull {plan.image}, because no pull secret was found. If it "
-        f"does not start, run: kubectl -n {api.namespace} create secret docker-registry "
-        f"{plan.pull_secrets[0]} --docker-server=... --docker-username=... --docker-password=..."
+        f"The copier may be unable to pull {plan.image}, because no pull secret was found. "
+        + command_text(
+            "If it does not start, run: kubectl -n {} create secret docker-registry {} "
+            "--docker-server=... --docker-username=... --docker-password=...",
+            api.namespace,
+            plan.pull_secrets[0],
+        )
     )
 
 

@@ -28,6 +28,7 @@ from csi_driver.move_in.checks import (
 from csi_driver.move_in.copier_pod import copier_pod, remove_copiers, run_copier
 from csi_driver.move_in.gate import close_gate, delete_gate, gate_identity, open_gate
 from csi_driver.move_in.record import Phase, Plan, Record, key_of
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, CurveError, UnavailableError
 
 FORMER_CLAIM = "curve.storage/former-claim"
@@ -159,7 +160,9 @@ class _Move:
         ):
             api.delete(api.pods, earlier)
         doing = "Copying while the claim stays in use" if copies else "Trying the new volume"
-        self._tell(f"{doing}. To watch: kubectl -n {api.namespace} logs -f {name}")
+        self._tell(
+            f"{doing}. " + command_text("To watch: kubectl -n {} logs -f {}", api.namespace, name)
+        )
         try:
             run_copier(api, plan, pod, check)
         except UnavailableError:

@@ -66,7 +66,7 @@ class Repairs:
         _log.warning("a repair has ended", extra=fields)
         await self._end(volume, outcome.failure, outcome.output)
         if outcome.failure:
-            command = curve_command(f"volume repair {volume.name} --last")
+            command = curve_command("volume repair {} --last", volume.name)
             raise failed_precondition(
                 f"The repair of volume '{volume.name}' has failed: {outcome.failure} "
                 f"`{command}` shows the checker's output, and the way back."

@@ -24,6 +24,7 @@ from csi_driver.operator.workloads import Workloads
 from csi_driver.request.handle import Handle, ShareHandle, parse_handle, parse_share_handle
 from curve_py import supervisor
 from curve_py.chart import curve_command
+from curve_py.command_text import command_text
 from curve_py.errors import CurveError
 from curve_py.proto.health_pb2 import DeviceTrouble, GetLostMountsRequest
 from curve_py.rules.repairs import repair_remedy
@@ -53,7 +54,7 @@ def obstacle(pod: Pod) -> str:
 
 
 def _deletion(pod: Pod) -> str:
-    return f"kubectl -n {meta(pod).namespace} delete pod {meta(pod).name}"
+    return command_text("kubectl -n {} delete pod {}", meta(pod).namespace, meta(pod).name)
 
 
 def next_round(pod: Pod, noted: str, now: float) -> tuple[int, str]:

@@ -22,6 +22,7 @@ from csi_driver.operator.node_checks import PATIENCE_SECONDS, NodeChecks
 from csi_driver.operator.node_life import NodeState
 from csi_driver.operator.objects import marks_of, name_of, volume_of
 from csi_driver.operator.release import COMPONENT_LABEL, Release
+from curve_py.command_text import command_text
 from curve_py.errors import ConfigError
 
 _STRAGGLER_SECONDS = 30.0  # After this, enough fit nodes suffice. The operator checks the rest.
@@ -88,7 +89,9 @@ def _admission_problems(release: Release, plan: Plan, classes: Sequence[str]) ->
         remedy = f"Exempt the namespace {release.namespace} from that policy."
         if "PodSecurity" in cause:
             label = "pod-security.kubernetes.io/enforce=privileged"
-            remedy = f"Run: kubectl label --overwrite namespace {release.namespace} {label}"
+            remedy = command_text(
+                "Run: kubectl label --overwrite namespace {} {}", release.namespace, label
+            )
         yield f"Kubernetes refuses Curve's privileged Pods: {cause}\n{remedy}"
         return
     for name in classes:

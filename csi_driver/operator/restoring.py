@@ -18,6 +18,7 @@ from csi_driver.operator.node_life import Life, life_of
 from csi_driver.operator.places import Place, places_of
 from csi_driver.operator.servers.executor import discard
 from curve_py import clock
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, CurveError, CurveTimeoutError
 from curve_py.proto import restore_pb2 as pb
 from curve_py.proto.meta_pb2 import GetNodeStatusRequest, NodeStatus
@@ -98,6 +99,9 @@ class Restore:
         ):
             raise CurveTimeoutError(
                 f"The new metaservers have no leader after {START_SECONDS:g} s.",
-                f"See `kubectl -n {self.record.release.namespace} describe pod -l "
-                "app.kubernetes.io/component=metaserver`, and repeat the command.",
+                command_text(
+                    "See `kubectl -n {} describe pod -l app.kubernetes.io/component=metaserver`, "
+                    "and repeat the command.",
+                    self.record.release.namespace,
+                ),
             )

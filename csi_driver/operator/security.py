@@ -34,6 +34,7 @@ from curve_py.access.encoding import decode, encode
 from curve_py.access.keyring import Authority, Keyring
 from curve_py.client.access import security as security_operations
 from curve_py.client.core import calls
+from curve_py.command_text import command_text
 from curve_py.errors import ConfigError, InvalidError
 from curve_py.login.pod import SECRET_ITEM, TRUSTED_ITEM
 from curve_py.service.meta_client import MetaClient
@@ -109,11 +110,14 @@ class Security:
         is_new = not record and not self.release.find(Secret, founding.secret_name)
         volumes = kept_volumes(self.release) if is_new else {}
         if earlier := earlier_volumes(volumes, self.release.server_claims()):
-            names = " ".join(sorted(map(name_of, earlier.values())))
+            names = sorted(map(name_of, earlier.values()))
             raise ConfigError(
                 f"The volumes of an earlier installation exist, and its Secret "
                 f"{self.keyring_secret} is missing.",
-                f"Restore it from your copy. To begin anew instead, run: kubectl delete pv {names}",
+                command_text(
+                    "Restore it from your copy. To begin anew instead, run: kubectl delete pv {}",
+                    names,
+                ),
             )
         if is_new and founding.creates_secret and wanted.strict is not False:
             keyring = steps.new_keyring(
@@ -133,8 +137,11 @@ class Security:
         if not {"tls.crt", "tls.key"} <= items.keys():
             raise ConfigError(
                 f"The Secret {name} of security.caSecret is missing, or lacks tls.crt or tls.key.",
-                f"Run: kubectl -n {self.release.namespace} create secret tls {name} "
-                "--cert ca.crt --key ca.key",
+                command_text(
+                    "Run: kubectl -n {} create secret tls {} --cert ca.crt --key ca.key",
+                    self.release.namespace,
+                    name,
+                ),
             )
         try:
             return _load_authority(items["tls.crt"], items["tls.key"])

@@ -10,6 +10,7 @@ from pathlib import Path
 from curve_py.access.encoding import TEXT_BYTES_MAX, decode, encode, is_bare
 from curve_py.access.key import Key
 from curve_py.access.keyring import Keyring
+from curve_py.command_text import command_text
 from curve_py.errors import ConfigError
 from curve_py.files import sync_folder
 from curve_py.user_files import decode_text
@@ -37,7 +38,7 @@ def read_file(path: Path) -> Keyring | Key:
     if mode & (0o077 if is_bare(text) else 0o037):
         raise ConfigError(
             f"The secret file {path} can be read by others (mode {mode:04o}).",
-            f"Run: chmod 600 {path}",
+            command_text("Run: chmod 600 {}", path),
         )
     return decode(text, f"The secret file {path}")
 

@@ -15,6 +15,7 @@ from curve_py.backup.documents import Document, Manifest
 from curve_py.backup.layout import UNKNOWN_KEY, Backup
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Repository
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, CorruptError, CurveError, NotFoundError, UnsupportedError
 
 # The bounds of the search for what a repository without a key already holds.
@@ -118,5 +119,8 @@ def check_no_plain_mirror(repository: Repository) -> None:
                     raise ConflictError(
                         f"Mirror '{name}' in {repository.url} is not encrypted, and would stop "
                         "once that has a key.",
-                        f"Use another prefix, or run `curve mirror disable {name}` on both sides.",
+                        command_text(
+                            "Use another prefix, or run `curve mirror disable {}` on both sides.",
+                            name,
+                        ),
                     )

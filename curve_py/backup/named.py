@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from curve_py.backup.location import is_name
+from curve_py.command_text import command_text
 from curve_py.errors import NotFoundError
 from curve_py.proto import repository_pb2 as pb
 
@@ -24,7 +25,9 @@ def renewal_remedy(how: str) -> str:
 def repository_remedy(name: str, managed_by: str) -> str:
     if managed_by == "chart":  # the operator would undo the command
         return renewal_remedy(f"put the new one into the Secret of the chart's repository '{name}'")
-    return renewal_remedy(f"store the new one with `curve repository update {name} --credentials`")
+    return renewal_remedy(
+        command_text("store the new one with `curve repository update {} --credentials`", name)
+    )
 
 
 class BoundName(str):

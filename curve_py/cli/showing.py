@@ -8,6 +8,7 @@ from typing import Any
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
 from curve_py.cli.tables import PROPERTIES
+from curve_py.command_text import command_text
 from curve_py.durations import format_duration
 from curve_py.errors import NotFoundError
 from curve_py.sizes import format_size
@@ -37,7 +38,9 @@ def named(noun: str, name: str, records: Iterable[Mapping[str, Any]]) -> Mapping
     for record in records:
         if record["name"] == name:
             return record
-    raise NotFoundError(f"There is no {noun} '{name}'.", f"See: curve {noun.split()[0]} list")
+    raise NotFoundError(
+        f"There is no {noun} '{name}'.", command_text("See: curve {} list", noun.split()[0])
+    )
 
 
 def _row(name: str, value: Any) -> tuple[str, str]:

@@ -12,12 +12,12 @@ import contextlib
 import fcntl
 import json
 import os
-import shlex
 import socket
 import struct
 from dataclasses import dataclass
 from pathlib import Path
 
+from curve_py.command_text import command_text
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CurveError
 from curve_py.user_files import expand_home, read_json, read_toml
@@ -77,7 +77,7 @@ def check_not_displaced(directory: ClusterDirectory) -> None:
     if origin is not None and not is_served(directory):
         raise ConflictError(
             f"{origin.describe(directory)}, and still has the original's addresses.",
-            f"Start it with its own: curve up --dir {shlex.quote(str(directory.path))}",
+            command_text("Start it with its own: curve up --dir {}", directory.path),
         )
 
 

@@ -29,6 +29,7 @@ from curve_py.client import AttachMode, Cluster, Volume
 from curve_py.client.core.attachment import Attached
 from curve_py.client.core.calls import Operation, run
 from curve_py.client.core.full_pool import FullPoolWatch
+from curve_py.command_text import command_text
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import (
     ConflictError,
@@ -223,7 +224,7 @@ class Exporter:
             if known is None or not known.fenced:
                 raise ExistsError(
                     f"Volume '{name}' is exported at {self._server.address} already.",
-                    f"End that export with `curve volume unexport {name}`.",
+                    command_text("End that export with `curve volume unexport {}`.", name),
                 )
             await self._remove(name)
         self._adding.add(name)

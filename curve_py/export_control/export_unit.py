@@ -11,6 +11,7 @@ import os
 import re
 from pathlib import Path
 
+from curve_py.command_text import command_text
 from curve_py.discovery.host_layout import Layout
 from curve_py.errors import ConfigError, CurveError, UnavailableError, UnsupportedError
 from curve_py.export_control.exports import Exports
@@ -100,7 +101,7 @@ class ExportUnit:
             run_program("systemctl", "start", self.name)
         except CurveError:
             raise UnavailableError(
-                f"{self.name} did not start.", f"See: journalctl -u {self.name}"
+                f"{self.name} did not start.", command_text("See: journalctl -u {}", self.name)
             ) from None
 
     def stop(self) -> None:

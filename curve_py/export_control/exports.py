@@ -27,6 +27,7 @@ from urllib.parse import quote
 from curve_py import clock
 from curve_py.addresses import is_loopback, numeric_address, parse_address
 from curve_py.client import Cluster
+from curve_py.command_text import command_text
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.discovery.resolve import given_credential, given_key_file
 from curve_py.errors import (
@@ -86,12 +87,13 @@ class Export:
     @property
     def command(self) -> str:
         """What makes it again."""
-        option = {"shared": " --shared", "read_only": " --read-only"}.get(self.mode, "")
+        mode = {"shared": ["--shared"], "read_only": ["--read-only"]}.get(self.mode, [])
         address = self.address if self.address.startswith("unix:") else f"tcp:{self.address}"
-        where = f"{'--nvme' if self.nqn else '--nbd'} {shlex.quote(address)}"
+        where = ["--nvme" if self.nqn else "--nbd", address]
         if self.address.startswith(VHOST_USER_PREFIX):
-            where = f"--vhost-user {shlex.quote(self.address.removeprefix(VHOST_USER_PREFIX))}"
-        return f"curve volume export {self.volume} {where}{option} {self.options}".rstrip()
+            where = ["--vhost-user", self.address.removeprefix(VHOST_USER_PREFIX)]
+        options = [*where, *mode, *shlex.split(self.options)]
+        return command_text("curve volume export {} {}", self.volume, options)
 
 
 def export_fields(export: Export) -> dict[str, Any]:

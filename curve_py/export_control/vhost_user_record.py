@@ -16,6 +16,7 @@ from dataclasses import asdict, dataclass, fields
 from pathlib import Path
 
 from curve_py.client import Cluster
+from curve_py.command_text import command_text
 from curve_py.discovery.client_settings import read_client_settings
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.discovery.host_layout import Layout
@@ -50,7 +51,7 @@ class VhostUserRecord:
 
     @property
     def unexport_command(self) -> str:
-        return f"curve volume unexport {self.volume} --address {shlex.quote(self.socket)}"
+        return command_text("curve volume unexport {} --address {}", self.volume, self.socket)
 
     def as_stopped(self) -> Export:
         return Export(self.volume, self.address, 0, self.mode, "", options=self.options)

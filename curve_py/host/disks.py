@@ -9,12 +9,12 @@ from __future__ import annotations
 
 import errno
 import os
-import shlex
 import shutil
 import uuid
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from curve_py.command_text import command_text
 from curve_py.discovery.host_layout import DISKS_MAX, STORES_PER_DISK_MAX, Layout
 from curve_py.errors import ConflictError, ExistsError, InvalidError, NotFoundError
 from curve_py.host.partitions import (
@@ -120,12 +120,11 @@ def directory_bytes(directory: Path, held_bytes: int = 0, wal_bytes: int = 0) ->
 
 
 def erase_command(path: Path) -> str:
-    word = shlex.quote(str(path))
     if path.is_dir():
-        return f"find {word} -maxdepth 1 -type f -delete"
+        return command_text("find {} -maxdepth 1 -type f -delete", path)
     if holds_store(path):
-        return f"dd if=/dev/zero of={word} bs=1M count=1 conv=fsync"
-    return f"wipefs --all {word}"
+        return command_text("dd if=/dev/zero of={} bs=1M count=1 conv=fsync", path)
+    return command_text("wipefs --all {}", path)
 
 
 def check_blank(device: Path) -> None:
@@ -174,7 +173,6 @@ def is_same(disk: DiskRecord, path: Path) -> bool:
 
 
 def _check_known(disk: DiskRecord, path: Path, size_bytes: int | None) -> None:
-    word = shlex.quote(str(path))
     if disk.kind == "disk":
         disk.path = path  # its name may have changed at a boot
     elif disk.initialized and not (
@@ -182,13 +180,17 @@ def _check_known(disk: DiskRecord, path: Path, size_bytes: int | None) -> None:
     ):
         raise ConflictError(
             f"{path} no longer holds the store of {disk.service}.",
-            "Check that the right disk is there. If it is a replacement, run: curve disk replace "
-            f"{disk.service} {word}",
+            command_text(
+                "Check that the right disk is there. If it is a replacement, run: curve disk "
+                "replace {} {}",
+                disk.service,
+                path,
+            ),
         )
     elif disk.kind == "directory" and (size_bytes or 0) >= disk.size_bytes + _MIB:
         raise ConflictError(
             f"{path} has a store of {format_size(disk.size_bytes)} already.",
-            f"To make it larger, run: curve disk grow {word} --size {size_bytes}",
+            command_text("To make it larger, run: curve disk grow {} --size {}", path, size_bytes),
         )
 
 
@@ -263,8 +265,12 @@ def _plan_taking_back(layout: Layout, number: int, path: Path, found: FoundStore
     raise ConflictError(
         f"{path} holds the data of the store {found.store_id}, but its WAL is missing from "
         f"{path if path.is_dir() else layout.data_dir}, so it may lack the last writes.",
-        "Bring the WAL back if you can. Otherwise give the store up with `curve chunkserver remove "
-        f"{found.store_id} --lost`, erase it with `{erase_command(path)}`, and repeat the command.",
+        command_text(
+            "Bring the WAL back if you can. Otherwise give the store up with `curve "
+            "chunkserver remove {} --lost`, ",
+            found.store_id,
+        )
+        + f"erase it with `{erase_command(path)}`, and repeat the command.",
     )
 
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from curve_py.access.credential import Credential
 from curve_py.chart import by_place
 from curve_py.client import Cluster
+from curve_py.command_text import command_text
 from curve_py.discovery.client_settings import read_client_settings
 from curve_py.discovery.host_layout import Layout
 from curve_py.discovery.resolve import check_no_other_key
@@ -50,8 +51,10 @@ class Host:
             if time.monotonic() > deadline:
                 raise CurveTimeoutError(
                     f"The {service} has not come up within {WAIT_SECONDS} s.{cause}",
-                    f"See `journalctl -u {unit_name(service)}`, check the firewalls, and repeat "
-                    "the command.",
+                    command_text(
+                        "See `journalctl -u {}`, check the firewalls, and repeat the command.",
+                        unit_name(service),
+                    ),
                 )
             time.sleep(0.2)
 

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from curve_py.access.host_keys import SERVICE_ROLES, host_key_name
 from curve_py.access.key import Key, Role
 from curve_py.client.agent import AgentClient
+from curve_py.command_text import command_text
 from curve_py.discovery.host_layout import Layout
 from curve_py.errors import ConflictError, CurveError, UnauthenticatedError
 from curve_py.export_control.export_unit import persistent_records
@@ -57,7 +58,11 @@ def leave(
     advice, is_listed = [], local
     if local:
         advice.append("Its stores and its metaserver's log keep their data.")
-        advice.append(f"If the cluster goes on, run there: curve host remove {record.name} --lost")
+        advice.append(
+            command_text(
+                "If the cluster goes on, run there: curve host remove {} --lost", record.name
+            )
+        )
     elif not record.has_left and layout.settings_file("client").exists():
         try:
             with open_host(layout, note, start=start) as host:
@@ -69,8 +74,11 @@ def leave(
                 raise
             is_listed = True
             advice.append(
-                "The cluster no longer accepts this host. If it still lists it, run there: "
-                f"curve host remove {record.name}"
+                command_text(
+                    "The cluster no longer accepts this host. If it still lists it, run there: "
+                    "curve host remove {}",
+                    record.name,
+                )
             )
     with locked(layout):
         record.has_left = True
@@ -100,8 +108,8 @@ def remove_services(
         if may_ask:
             retire_services(host.cluster, name, [role])
         else:
-            commands = [f"curve key revoke {host_key_name(role, name)} --forget"]
-            commands += [f"curve gateway remove {name}"] * (role == Role.GATEWAY)
+            commands = [command_text("curve key revoke {} --forget", host_key_name(role, name))]
+            commands += [command_text("curve gateway remove {}", name)] * (role == Role.GATEWAY)
             advice.append(f"On a host with servers, run: {'; '.join(commands)}")
         for file in layout.state_dir.glob(f"{layout.key_file(role).name}*"):  # with its updates
             file.unlink()
@@ -113,7 +121,7 @@ def _check_unused(layout: Layout, services: Services) -> None:
         if services.is_active(service):
             raise ConflictError(
                 f"This host runs a {service}, on which other hosts may depend.",
-                f"Remove it first: curve leave --{service}",
+                command_text("Remove it first: curve leave --{}", service),
             )
     socket, devices = layout.agent_dir / "agent.sock", []
     with contextlib.suppress(CurveError), AgentClient(socket) as agent:
@@ -132,7 +140,10 @@ def _check_unused(layout: Layout, services: Services) -> None:
 
 def _leave_cluster(host: Host, consent: retiring.Consent) -> list[str]:
     if isinstance(key := host.cluster.credential.held(), Key):
-        return [f"To revoke the key {key.name}, run: curve host remove {host.record.name}"]
+        return [
+            f"To revoke the key {key.name}, run: "
+            + command_text("curve host remove {}", host.record.name)
+        ]
     own, disks = host.record.metaserver, live_disks(host.layout, host.record.disks)
     if own:
         retiring.check_metaserver_can_go(host.cluster, own.node_id)

@@ -10,6 +10,7 @@ import time
 import uuid
 
 from curve_py.client.members.operations import ListedMetaserver
+from curve_py.command_text import command_text
 from curve_py.discovery.host_layout import METASERVER_PORTS
 from curve_py.errors import ConflictError, ExistsError
 from curve_py.host.host import WAIT_SECONDS, Host
@@ -42,8 +43,11 @@ def plan_metaserver(host: Host, wanted: bool | None, replaces: str) -> Metaserve
         if wanted is not False and not replaces:
             raise ConflictError(
                 f"{directory} has lost the log of this host's metaserver.",
-                "Check that the right disk is mounted. If the log is gone, run: curve join "
-                f"--replace-metaserver {own.node_id}",
+                command_text(
+                    "Check that the right disk is mounted. If the log is gone, run: curve join "
+                    "--replace-metaserver {}",
+                    own.node_id,
+                ),
             )
     if wanted is not False and (former := _former(host)) and former.node_id == _log_owner(host):
         return MetaserverRecord(node_id=former.node_id)

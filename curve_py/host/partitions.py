@@ -10,6 +10,7 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
+from curve_py.command_text import command_text
 from curve_py.discovery.host_layout import Layout
 from curve_py.errors import UnavailableError
 from curve_py.host.record import DiskRecord
@@ -125,7 +126,7 @@ def find_partitions(layout: Layout, device: Path, disk: DiskRecord) -> tuple[Pat
     if len(found) != 2 * disk.store_count or not all(path.is_block_device() for path in found):
         raise UnavailableError(
             f"The partitions of {device} have not appeared in /dev.",
-            f"Check `lsblk {device}`, and repeat the command.",
+            command_text("Check `lsblk {}`, and repeat the command.", device),
         )
     wal, data = found[2 * disk.position :][:2]
     return stable_name(layout, wal), stable_name(layout, data)

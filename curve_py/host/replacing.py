@@ -7,12 +7,12 @@ stores of the old one; only on the same disk is one store replaced alone. Blocks
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from curve_py.client import ChunkserverInfo
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, NotFoundError
 from curve_py.host import own_disks
 from curve_py.host.chunkserver_step import set_up_chunkserver
@@ -137,7 +137,9 @@ def _add(host: Host, olds: Sequence[DiskRecord], new: NewDisk) -> list[DiskRecor
     for disk in disks:
         set_up_chunkserver(host, disk, disk_class)
         if not host.services.uses_systemd:
-            host.note(f"Keep this running: {shlex.join(host.services.command(disk.service))}")
+            host.note(
+                command_text("Keep this running: {}", list(host.services.command(disk.service)))
+            )
     return disks
 
 

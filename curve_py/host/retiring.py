@@ -15,6 +15,7 @@ from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.client import ChunkserverInfo, Cluster
 from curve_py.client.members.operations import ListedMetaserver
+from curve_py.command_text import command_text
 from curve_py.errors import (
     ConflictError,
     CurveError,
@@ -257,8 +258,11 @@ def begin_drain(
     for pool in cluster.pools() if before else ():
         if (old := before.get(pool.name, pool.failure_domain)) != pool.failure_domain:
             note(
-                f"Pool '{pool.name}' now keeps its replicas apart only by {pool.failure_domain}. "
-                f"To undo that, run: curve pool update {pool.name} --failure-domain {old}"
+                f"Pool '{pool.name}' now keeps its replicas apart only by "
+                f"{pool.failure_domain}. "
+                + command_text(
+                    "To undo that, run: curve pool update {} --failure-domain {}", pool.name, old
+                )
             )
     return store
 

@@ -12,6 +12,7 @@ from curve_py.access.host_keys import SERVICE_ROLES, host_key_name
 from curve_py.access.key import Role
 from curve_py.client import Cluster
 from curve_py.client.access.keys import KeyInfo
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, NotFoundError
 
 _DOWN_SECONDS = 30.0
@@ -41,8 +42,11 @@ def check_replaceable(cluster: Cluster, host: str, roles: Collection[str]) -> No
         if own and not (others and reached.issuperset(own[0].connected_hosts)):
             raise ConflictError(
                 f"The gateway {host} is the only working path to '{export.name}'.",
-                f"Connect the hosts to another one (`curve gateway show {export.name}`), end the "
-                "export, or give --accept-risk.",
+                command_text(
+                    "Connect the hosts to another one (`curve gateway show {}`), end the export, "
+                    "or give --accept-risk.",
+                    export.name,
+                ),
             )
     if Role.SHARE_SERVER in roles:
         listed = cluster.shares().list()

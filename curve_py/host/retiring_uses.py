@@ -14,6 +14,7 @@ from dataclasses import dataclass
 
 from curve_py.client import Cluster, VolumeInfo
 from curve_py.client.core.attachment import FENCE_SECONDS
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.holders import is_task
@@ -108,7 +109,10 @@ def states_after(cluster: Cluster, uses: Sequence[Use]) -> Iterator[str]:
                 f"is not served: {share.problem}" if share.problem else state
             )
         elif volume.is_exported:
-            yield f"Volume '{name}' stays exported on gateways. See: curve gateway show {name}"
+            yield (
+                f"Volume '{name}' stays exported on gateways. "
+                + command_text("See: curve gateway show {}", name)
+            )
         elif users:
             others = f" and {len(users) - 1} more" * (len(users) > 1)
             yield f"The host has lost '{name}', which is still used by {users[0]}{others}."

@@ -24,6 +24,7 @@ from curve_py.client import Cluster
 from curve_py.client.access.keys import own_key, public_half
 from curve_py.client.agent import AgentClient
 from curve_py.client.core import calls
+from curve_py.command_text import command_text
 from curve_py.discovery.client_settings import read_client_settings
 from curve_py.discovery.host_layout import (
     METASERVER_PORTS,
@@ -492,7 +493,8 @@ class Setup:
         is_started = self._services.uses_systemd
         stopped = [name for name in commands if is_started and not self._services.is_active(name)]
         told = [
-            f"The {name} does not run. See: journalctl -u {unit_name(name)}" for name in stopped
+            (f"The {name} does not run. " + command_text("See: journalctl -u {}", unit_name(name)))
+            for name in stopped
         ]
         return Outcome(record, commands, is_started, [*told, *advice], stopped=stopped)
 
@@ -515,7 +517,7 @@ def _check_unchanged(keyring: Keyring, strict: bool, authority: Authority | None
         if differs:
             raise ConflictError(
                 f"The cluster exists already, without {option}.",
-                f"Leave the option out, and use `curve security {verb}`.",
+                command_text("Leave the option out, and use `curve security {}`.", verb),
             )
 
 

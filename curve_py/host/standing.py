@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from curve_py.access.host_keys import SERVICE_ROLES, host_key_name
 from curve_py.client import PoolInfo
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError
 from curve_py.host.disks import live_disks
 from curve_py.host.host import Host
@@ -44,13 +45,13 @@ def removed_services(host: Host) -> dict[str, str]:
         )
     for disk in live_disks(layout, host.record.disks):
         if disk.initialized and (store := store_of(host, disk)) and store.life == "removed":
-            removed[disk.service] = (
-                f"To take it off this host, run: curve disk remove {disk.service}"
+            removed[disk.service] = command_text(
+                "To take it off this host, run: curve disk remove {}", disk.service
             )
     if roles := [str(role) for role in SERVICE_ROLES if layout.key_file(role).exists()]:
         valid = {key.name for key in host.cluster.keys().list() if not key.revoked_at_ms}
         for role in (each for each in roles if host_key_name(each, host.record.name) not in valid):
-            removed[role] = f"To take it off this host, run: curve leave --{role}"
+            removed[role] = command_text("To take it off this host, run: curve leave --{}", role)
     return removed
 
 
@@ -86,8 +87,13 @@ def disk_uses(host: Host, disks: Sequence[DiskRecord]) -> tuple[list[DiskUse], l
             others = sorted({classes.get(each, "") for each in pool.store_ids} - {"", disk_class})
             if others and not pool.disk_class:
                 sentences.append(
-                    f"Pool '{pool.name}' mixes the class {disk_class} with {', '.join(others)}. "
-                    f"To end that, run: curve pool update {pool.name} --disk-class {others[0]}"
+                    f"Pool '{pool.name}' mixes the class {disk_class} with {', '.join(others)}"
+                    ". "
+                    + command_text(
+                        "To end that, run: curve pool update {} --disk-class {}",
+                        pool.name,
+                        others[0],
+                    )
                 )
     return uses, list(dict.fromkeys(sentences))
 

@@ -19,6 +19,7 @@ from functools import partial
 from curve_py.client import Cluster
 from curve_py.client.chunkservers.stops import end_turn, gather, request_stop
 from curve_py.client.core.calls import run
+from curve_py.command_text import command_text
 from curve_py.discovery.host_layout import METASERVER_PORTS, chunkserver_ports
 from curve_py.errors import (
     ConflictError,
@@ -311,7 +312,9 @@ def _holder(host: str, service: str) -> str:
 
 
 def _start_or_remove(host: str) -> str:
-    return f"Start it. If its host is gone for good, run `curve host remove {host} --lost`."
+    return command_text(
+        "Start it. If its host is gone for good, run `curve host remove {} --lost`.", host
+    )
 
 
 def _run_there(host: str) -> str:

@@ -16,7 +16,6 @@ import glob
 import os
 import re
 import select
-import shlex
 import stat
 import struct
 import subprocess
@@ -24,6 +23,8 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple, NoReturn
+
+from curve_py.command_text import command_text
 
 NAMED_MAX = 6
 _COMMAND = (sys.executable, "-IS", __file__)
@@ -93,7 +94,7 @@ def stacked_clause(entry: Path, below: str) -> str:
     clause = f"{_path(entry)}, which is stacked on {below}"
     if not _read(entry / "dm/uuid").startswith("LVM-"):
         return clause
-    command = f"dmsetup remove --noudevsync {shlex.quote(_read(entry / 'dm/name'))}"
+    command = command_text("dmsetup remove --noudevsync {}", _read(entry / "dm/name"))
     return f"{clause} (LVM has activated it on this host; `{command}` ends that)"
 
 

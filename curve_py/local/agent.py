@@ -13,12 +13,12 @@ import contextlib
 import json
 import os
 import pwd
-import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
 from curve_py.access.credential import Credential
 from curve_py.client.agent import AgentClient
+from curve_py.command_text import command_text
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.discovery.host_layout import Layout
 from curve_py.discovery.resolve import (
@@ -241,7 +241,7 @@ class LocalAgent:
             place += ["--secret", str(given.path)]
         if self._foreign:
             sudo.append(f"{ENV_SOCKET}={self.socket}")
-        return shlex.join([*sudo, console_script("curve"), *words, *place])
+        return command_text("{}", [*sudo, console_script("curve"), *words, *place])
 
     def _end_useless(self) -> None:
         """One that has no devices, and a successor that can do more."""

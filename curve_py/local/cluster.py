@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 from curve_py import clock
 from curve_py.access.credential import Credential
+from curve_py.command_text import command_text
 from curve_py.discovery.directory import (
     ClusterDirectory,
     Description,
@@ -450,9 +451,9 @@ class LocalCluster:
             and not any((data / file).exists() for file in _STORE_FILES)
         ):
             words = f"its store is gone from {data}."
-            steps = [f"curve chunkserver remove {name} --lost"]
+            steps = [command_text("curve chunkserver remove {} --lost", name)]
             if len(stores) <= REPLICAS:
-                steps.insert(0, f"curve up --chunkservers {len(stores) + 1}")
+                steps.insert(0, command_text("curve up --chunkservers {}", len(stores) + 1))
             remedy = f"If its data is lost: {', then '.join(steps)}."
         return UnavailableError(f"{name} has ended: {words}", remedy)
 

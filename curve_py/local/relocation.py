@@ -12,7 +12,6 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import shlex
 import shutil
 import socket
 import time
@@ -22,6 +21,7 @@ from typing import Any
 
 from curve_py.access.files import read_file
 from curve_py.access.key import Key
+from curve_py.command_text import command_text
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.discovery.origin import (
     Origin,
@@ -128,10 +128,10 @@ def check_service_config(directory: ClusterDirectory, service: str) -> None:
 
 
 def _still_running(directory: ClusterDirectory, origin: Origin) -> ConflictError:
-    option = f"--dir {shlex.quote(str(directory.path))}"
+    option = ["--dir", directory.path]
     return ConflictError(
         f"{origin.describe(directory)}, and its services still run with the old paths.",
-        f"Restart it: curve down {option} && curve up {option}",
+        command_text("Restart it: curve down {} && curve up {}", option, option),
     )
 
 

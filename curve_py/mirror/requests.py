@@ -10,6 +10,7 @@ from curve_py.backup.keys import Key
 from curve_py.backup.named import BoundName
 from curve_py.backup.repository import Repository
 from curve_py.backup.requests import backup_target
+from curve_py.command_text import command_text
 from curve_py.errors import (
     ConflictError,
     ExistsError,
@@ -76,8 +77,11 @@ def enable_request(
         if not replace:
             raise ExistsError(
                 f"{request.target.url} has a mirror '{name}' of another cluster.",
-                f"Run `curve mirror follow {name}`, or choose another name. If no cluster uses "
-                "that mirror any more, --replace deletes it from the repository.",
+                command_text(
+                    "Run `curve mirror follow {}`, or choose another name. If no cluster uses "
+                    "that mirror any more, --replace deletes it from the repository.",
+                    name,
+                ),
             )
         store.delete_all()
     return request

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Set
 from typing import NamedTuple
 
+from curve_py.command_text import command_text
 from curve_py.mirror.documents import SENDING_ROLES, RoundEntry, Site
 from curve_py.proto.mirror_pb2 import MirrorWork
 from curve_py.types import MIRROR_ROUNDS_MAX
@@ -54,7 +55,9 @@ def judge(work: MirrorWork, sites: Mapping[str, Site | None]) -> Standing:
     """`work` is at least as new as the documents."""
     name, own = work.name, sites.get(work.site)
     others = [each for site_id, each in sites.items() if site_id != work.site]
-    leave = f"Run `curve mirror disable {name} --force` in the cluster that does not belong to it."
+    leave = command_text(
+        "Run `curve mirror disable {} --force` in the cluster that does not belong to it.", name
+    )
     if any(each is None or each.mirror_id != work.mirror_id for each in others) or others[1:]:
         problem = "The repository has a third cluster, or a corrupt document, under this name."
         return Standing(None, "stopped", problem, leave, may_publish=work.site in sites)
@@ -67,29 +70,37 @@ def judge(work: MirrorWork, sites: Mapping[str, Site | None]) -> Standing:
     if work.role in SENDING_ROLES:
         return _of_primary(name, peer)
     if peer is None:
-        remedy = f"Run `curve mirror promote {name} --force` or `curve mirror disable {name}`."
+        remedy = command_text(
+            "Run `curve mirror promote {} --force` or `curve mirror disable {}`.", name, name
+        )
         return Standing(None, "stopped", "The other cluster has left the mirror.", remedy)
     if peer.role in SENDING_ROLES and work.role == "standby" and not _descends(work, peer):
         return Standing(
             peer,
             "split",
             "This cluster has a round that the primary lacks.",
-            f"`curve mirror resync {name}` keeps that round in snapshots, and follows the primary.",
+            command_text(
+                "`curve mirror resync {}` keeps that round in snapshots, and follows the primary.",
+                name,
+            ),
         )
     return Standing(peer)
 
 
 def _of_primary(name: str, peer: Site | None) -> Standing:
     if peer is None:
-        remedy = f"Run `curve mirror follow {name} --from URL` in the other cluster."
+        remedy = command_text("Run `curve mirror follow {} --from URL` in the other cluster.", name)
         return Standing(None, "", "No cluster follows it.", remedy)
     if peer.role in SENDING_ROLES:
         return Standing(
             peer,
             "split",
             "Both clusters are primaries, so both may have been written.",
-            f"Run `curve mirror resync {name}` in the cluster whose writes are to give way; it "
-            "keeps them in snapshots. If it is lost, let a new cluster follow with --replace.",
+            command_text(
+                "Run `curve mirror resync {}` in the cluster whose writes are to give way; it "
+                "keeps them in snapshots. If it is lost, let a new cluster follow with --replace.",
+                name,
+            ),
         )
     return Standing(peer)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from curve_py.command_text import command_text
 from curve_py.proto import share_pb2 as pb
 from curve_py.records.by_name import record_from
 
@@ -92,7 +93,9 @@ class ShareInfo:
         if ":" in host:
             host, protocol = f"[{host}]", "tcp6"
         options = f"vers=4.1,proto={protocol},port={self.port},hard,X-mount.mkdir"
-        return f"mount -t nfs -o {options} {host}:/{self.name} /mnt/{self.name}"
+        return command_text(
+            "mount -t nfs -o {} {}:/{} /mnt/{}", options, host, self.name, self.name
+        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from datetime import UTC, datetime
 
 from curve_py.chart import curve_command
@@ -20,7 +19,7 @@ def loss_cause(lost_at_ms: int) -> str:
 
 
 def loss_problem(name: str, lost_at_ms: int) -> str:
-    command = curve_command(f"volume acknowledge-loss {shlex.quote(name)} {lost_at_ms}")
+    command = curve_command("volume acknowledge-loss {} {}", name, lost_at_ms)
     return (
         f"It {loss_cause(lost_at_ms)} Go back to a whole snapshot or a backup, or check the data "
         f"and run `{command}`."

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError
 
 
 def encrypted_refusal(name: str) -> ConflictError:
     return ConflictError(
         f"Volume '{name}' is encrypted.",
-        f"Decrypt it with `curve volume attach {name} --key-file FILE`. If its user decrypts it, "
-        "or copies the encrypted bytes, add --raw (in Python, raw=True).",
+        command_text(
+            "Decrypt it with `curve volume attach {} --key-file FILE`. If its user decrypts it, "
+            "or copies the encrypted bytes, add --raw (in Python, raw=True).",
+            name,
+        ),
     )

@@ -72,5 +72,5 @@ def repair_of(labels: Mapping[str, str], volume_uuid: str) -> Repair | None:
 
 
 def repair_remedy(volume_name: str) -> str:
-    command = curve_command(f"volume repair {volume_name}")
+    command = curve_command("volume repair {}", volume_name)
     return f"To take a snapshot and repair the file system, run `{command}`."

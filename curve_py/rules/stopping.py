@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, CurveError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
@@ -58,8 +59,10 @@ def check_stop(
             if need == pb.STOP_NEED_ALL:  # its whole host may stop, with a metaserver
                 raise ConflictError(
                     f"{_name(evidence, store_id)} is in maintenance, so no other server restarts.",
-                    "When the work there is done, run: "
-                    f"curve chunkserver maintenance off {store_id.hex()[:8]}",
+                    command_text(
+                        "When the work there is done, run: curve chunkserver maintenance off {}",
+                        store_id.hex()[:8],
+                    ),
                 )
     passed: set[int] = set()
     if earlier:

@@ -28,6 +28,7 @@ from curve_py.access.host_keys import SERVICE_ROLES
 from curve_py.access.keyring import Keyring
 from curve_py.access.token_names import BY_INIT, token_name
 from curve_py.addresses import parse_addresses
+from curve_py.command_text import command_text
 from curve_py.errors import CurveError, ErrorKind, InvalidError, UnauthenticatedError, error_of_kind
 
 JOIN_PATH = "/join"
@@ -69,8 +70,10 @@ class NodeGrant:
 
 
 def token_remedy(services: Collection[str]) -> str:
-    options = " ".join(f"--{role}" for role in services)
-    return f"`curve join-token {options}` on a host with servers prints a token for that."
+    options = [f"--{role}" for role in services]
+    return command_text(
+        "`curve join-token {}` on a host with servers prints a token for that.", options
+    )
 
 
 def check_services(services: Collection[str]) -> None:

@@ -21,6 +21,7 @@ from curve_py.backup.parallel import Throttle
 from curve_py.backup.patience import PROOFS
 from curve_py.backup.repository import Repository
 from curve_py.client import Cluster, Volume
+from curve_py.command_text import command_text
 from curve_py.errors import (
     BusyError,
     CorruptError,
@@ -194,7 +195,7 @@ class MirrorJob(Job):
             return partial(self._send, store, outlook.needs_full), found
         if not outlook.may_cut:
             problem = "The standby has not applied the last rounds, so no more are sent."
-            remedy = f"See `curve mirror show {work.name}` in the other cluster."
+            remedy = command_text("See `curve mirror show {}` in the other cluster.", work.name)
             return None, found._replace(problem=problem, remedy=remedy)
         # After a full round, the next waits for its time, so that lasting damage causes no flood.
         is_healing = outlook.needs_full and not work.rounds[-1].full

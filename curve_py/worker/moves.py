@@ -20,6 +20,7 @@ from curve_py.backup.parallel import in_order
 from curve_py.client import Cluster, Volume
 from curve_py.client.snapshots.diff import WINDOW_BYTES as SCAN_BYTES
 from curve_py.client.snapshots.diff import bit_runs
+from curve_py.command_text import command_text
 from curve_py.errors import ErrorKind, NoSpaceError
 from curve_py.jobs.job import Job
 from curve_py.proto import transfer_pb2 as pb
@@ -159,8 +160,11 @@ class MoveJob(Job):
             raise NoSpaceError(
                 f"A store of {self._transfer.url} is nearly full, and the move leaves the rest to "
                 "the volumes in use.",
-                "Free space there, or add chunkservers. Or give the move up: curve task cancel "
-                f"{self._transfer.id}",
+                command_text(
+                    "Free space there, or add chunkservers. Or give the move up: curve task "
+                    "cancel {}",
+                    self._transfer.id,
+                ),
             ) from None
 
 

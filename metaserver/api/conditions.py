@@ -10,6 +10,7 @@ from typing import Any
 
 from curve_py.access.key import Role
 from curve_py.backup.location import is_name
+from curve_py.command_text import command_text
 from metaserver.domain import key_scope
 from metaserver.domain.key_scope import forbid
 from metaserver.domain.results import Reason, RefusedError
@@ -50,7 +51,9 @@ def assigned(state: MetaState, key: KeyRecord, request: Any) -> None:
         raise RefusedError(
             Reason.NOT_FOUND,
             f"The volume is not published to {key.role} {key.subject}.",
-            f"Run `curve volume publish NAME --node {key.subject}` with an admin's key.",
+            command_text(
+                "Run `curve volume publish NAME --node {}` with an admin's key.", key.subject
+            ),
         )
 
 

@@ -12,6 +12,7 @@ import re
 from collections.abc import Iterable, Sequence, Set
 from dataclasses import replace
 
+from curve_py.command_text import command_text
 from curve_py.types import MIRROR_VOLUMES_MAX
 from metaserver.domain import schedules
 from metaserver.domain.log_version import LOG_0_4
@@ -116,7 +117,7 @@ def no_round(mirror: Mirror) -> RefusedError:
     return RefusedError(
         Reason.CONFLICT,
         f"Mirror '{mirror.name}' has no complete round in this cluster.",
-        f"See: curve mirror show {mirror.name}",
+        command_text("See: curve mirror show {}", mirror.name),
     )
 
 

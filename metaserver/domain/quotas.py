@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from curve_py.command_text import command_text
 from curve_py.rules.space import usable_bytes
 from curve_py.sizes import format_size
 from metaserver.domain.log_version import LOG_0_5
@@ -38,7 +39,9 @@ def check_fits(state: MetaState, pool: Pool, more_bytes: int) -> None:
                 Reason.FULL,
                 f"Pool '{pool.name}' cannot take {format_size(more_bytes)} more: its volumes have "
                 f"{format_size(provisioned)}, and its {called} admits {format_size(limit)}.",
-                f"Delete volumes, or raise the limit with `curve pool update {pool.name}`.",
+                command_text(
+                    "Delete volumes, or raise the limit with `curve pool update {}`.", pool.name
+                ),
             )
 
 

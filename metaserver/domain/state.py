@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NoReturn, TypeVar
 
+from curve_py.command_text import command_text
 from curve_py.errors import NotFoundError
 from curve_py.service.incarnation import Incarnation
 from metaserver.domain.acyclic import untrack
@@ -228,8 +229,12 @@ class MetaState:
             raise RefusedError(
                 Reason.INVALID,
                 f"'{volume.name}' is a snapshot, so it cannot be {participle}.",
-                f"Use a clone (`curve volume clone {volume.name} NAME`), or delete the snapshot "
-                f"with `curve snapshot delete {volume.name}`.",
+                command_text(
+                    "Use a clone (`curve volume clone {} NAME`), or delete the snapshot with "
+                    "`curve snapshot delete {}`.",
+                    volume.name,
+                    volume.name,
+                ),
             )
         return volume
 
@@ -292,7 +297,7 @@ class MetaState:
                 f"Volume '{volume.name}' is exported on NVMe/TCP gateways.",
                 f"{freeing(volume)}."
                 if export.published
-                else f"End the export with `curve gateway unexport {volume.name}`.",
+                else command_text("End the export with `curve gateway unexport {}`.", volume.name),
             )
 
     def volumes_after(self, volume_id: int, limit: int, pool_name: str = "") -> list[Volume]:

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 
 from curve_py import clock
+from curve_py.command_text import command_text
 from curve_py.errors import (
     CurveError,
     CurveTimeoutError,
@@ -140,7 +141,9 @@ class Metaserver:
         volume = state.find_volume(name, volume_id)
         if volume is None:
             noun = "snapshot" if "@" in name else "volume"
-            raise NotFoundError(not_found(name, volume_id), f"See: curve {noun} list")
+            raise NotFoundError(
+                not_found(name, volume_id), command_text("See: curve {} list", noun)
+            )
         return volume
 
     async def shut_out(self, volume_id: int, seconds: float) -> None:

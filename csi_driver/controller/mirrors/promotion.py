@@ -14,6 +14,7 @@ from csi_driver.proto import csi_pb2 as csi
 from csi_driver.request.volume_request import LABEL_CLAIM, LABEL_NAME, LABEL_REQUEST
 from csi_driver.share_records import describe_share
 from curve_py.client import Cluster, MirrorInfo
+from curve_py.command_text import command_text
 from curve_py.durations import format_duration
 from curve_py.errors import ConflictError, NotFoundError
 from curve_py.proto import meta_pb2, share_pb2
@@ -34,7 +35,9 @@ def promote_namespace(
         if not force and calls.sync(each.name).peer_role == "primary":
             raise ConflictError(
                 f"The other cluster is still the primary of mirror '{each.name}'.",
-                f"Run `curve mirror demote {each.name}` there. If it is lost, give --force.",
+                command_text(
+                    "Run `curve mirror demote {}` there. If it is lost, give --force.", each.name
+                ),
             )
     promoted = []
     for each in own:

@@ -22,6 +22,7 @@ from csi_driver.request.handle import (
     parse_snapshot_handle,
 )
 from csi_driver.request.volume_request import LABEL_NAME
+from curve_py.command_text import command_text
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
@@ -55,8 +56,12 @@ async def need_source_volume(client: AsyncMetaClient, volume_id: str) -> meta_pb
     if share and share.directory_id:
         raise invalid(
             f"This claim is a directory of share '{volume.name}', and only whole volumes have "
-            f"snapshots and clones. Run `curve snapshot create {volume.name}@NAME` for all its "
-            "directories, or use a StorageClass without the parameter 'share'."
+            "snapshots and clones. "
+            + command_text(
+                "Run `curve snapshot create {}@NAME` for all its directories, or use a "
+                "StorageClass without the parameter 'share'.",
+                volume.name,
+            )
         )
     return volume
 

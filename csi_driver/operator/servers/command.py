@@ -21,6 +21,7 @@ from csi_driver.operator.servers.executor import discard
 from csi_driver.operator.servers.leader import Metaservers
 from csi_driver.operator.servers.snapshot import Leader
 from curve_py.client import ChunkserverInfo, Cluster
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, NotFoundError
 from curve_py.host import retiring
 
@@ -41,7 +42,7 @@ class Replacement:
         if not (places or stores or leader.joining(self.record.successors())):
             raise NotFoundError(
                 f"The node {node} has no data of this cluster.",
-                f"See: kubectl -n {self.release.namespace} get pods -o wide",
+                command_text("See: kubectl -n {} get pods -o wide", self.release.namespace),
             )
         must_share = not in_place and self._lacks_room(node, places)
         if in_place:
@@ -76,15 +77,18 @@ class Replacement:
         if life_of(node, self.release.nodes(), None, time.time()) in (Life.SERVING, Life.UNREADY):
             raise ConflictError(
                 f"The node {node} is in service, so its servers would come back to it.",
-                f"To give its data up, first run `kubectl drain {node} --ignore-daemonsets "
-                "--delete-emptydir-data`. If only its disk is new, give --in-place.",
+                command_text(
+                    "To give its data up, first run `kubectl drain {} --ignore-daemonsets "
+                    "--delete-emptydir-data`. If only its disk is new, give --in-place.",
+                    node,
+                ),
             )
 
     def _check_is_in(self, node: str) -> None:
         if life_of(node, self.release.nodes(), None, time.time()) is not Life.SERVING:
             raise ConflictError(
                 f"The node {node} is missing, not ready or cordoned, so no server can start on it.",
-                f"Start it, and run: kubectl uncordon {node}",
+                command_text("Start it, and run: kubectl uncordon {}", node),
             )
 
     def _has_lost_its_data(self, leader: Leader, place: Place) -> bool:

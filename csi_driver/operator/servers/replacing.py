@@ -63,7 +63,7 @@ def _foretell(seen: Snapshot, plan: Plan) -> None:
         if is_gone or seen.fate_of(place) is Fate.IS_LOST:
             plan.lost.add(place.name)
         elif place.has_found_no_data:
-            command = operator_command(f"replace-node {node} --in-place")
+            command = operator_command("replace-node {} --in-place", node)
             text = (
                 f"The server {place.name} does not start, because its directory on {node} is empty."
             )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from itertools import compress
@@ -12,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from curve_py.access.host_keys import SERVICE_ROLES
+from curve_py.command_text import command_text
 from curve_py.durations import parse_duration
 from curve_py.errors import InvalidError
 
@@ -108,5 +108,5 @@ def outcome_lines(outcome: Outcome) -> Iterator[str]:
         yield f"{host} is in the cluster, with these services: {running or 'none'}."
     else:
         yield f"{host} is set up. Start these commands now, and keep them running:"
-        yield from (f"    {shlex.join(words)}" for words in outcome.commands.values())
+        yield from (command_text("    {}", list(words)) for words in outcome.commands.values())
     yield from outcome.advice

@@ -13,6 +13,7 @@ from curve_py.cli.output import Output
 from curve_py.client import Cluster
 from curve_py.client.access.security import prepare_for_keys
 from curve_py.client.core import calls
+from curve_py.command_text import command_text
 from curve_py.discovery.resolve import resolve
 from curve_py.durations import format_duration
 
@@ -52,9 +53,13 @@ def run(
     output.result(shared.token_fields(token), token.text)
     keys = " or ".join(["the key of a new node", *services])
     gain = keys if node else "full access to the cluster"
-    options = "".join(f" --{role}" for role in services) if node else " --disk PATH..."
+    options = [f"--{role}" for role in services] if node else ["--disk", "PATH..."]
     output.note(
         f"For {format_duration(seconds)}, anyone with this token can get {gain}. "
-        f"`curve key revoke {token.name}` ends it. "
-        f"On the new host, run this and paste the token: curve join -{options}"
+        + command_text(
+            "`curve key revoke {}` ends it. On the new host, run this and paste the token: "
+            "curve join {}",
+            token.name,
+            ["-", *options],
+        )
     )

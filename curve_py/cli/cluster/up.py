@@ -13,6 +13,7 @@ from curve_py.access.files import write_file
 from curve_py.access.steps import new_keyring
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.command_text import command_text
 from curve_py.discovery.directory import ClusterDirectory, Description
 from curve_py.errors import ConflictError, CurveError
 from curve_py.export_control.exports import Exports, export_fields
@@ -157,8 +158,9 @@ def _summary(description: Description, started: list[str], directory: ClusterDir
 def _few_replicas(count: int) -> str:
     replicas = "1 replica" if count == 1 else f"{count} replicas"
     return (
-        f"Everything in the pool `default` has {replicas}, also when chunkservers are added later. "
-        f"For {REPLICAS}, add some, and then run: curve pool update default --replicas {REPLICAS}"
+        f"Everything in the pool `default` has {replicas}, also when chunkservers are added "
+        f"later. For {REPLICAS}, add some, and then run: "
+        + command_text("curve pool update default --replicas {}", REPLICAS)
     )
 
 

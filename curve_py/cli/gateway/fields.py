@@ -10,6 +10,7 @@ import typer
 from curve_py.cli.options import seconds_option
 from curve_py.cli.output import Output
 from curve_py.client import Cluster, ExportInfo
+from curve_py.command_text import command_text
 
 VolumeArgument = Annotated[str, typer.Argument(help="Name of the volume.", show_default=False)]
 GatewayOption = Annotated[
@@ -39,7 +40,11 @@ def connect_lines(export: ExportInfo) -> list[str]:
     if export.published:
         return ["Kubernetes connects its nodes to this export."]
     if not (export.hosts or export.any_host):
-        return [f"No host may connect yet. Admit one with: curve gateway allow {export.name} NQN"]
+        return [
+            command_text(
+                "No host may connect yet. Admit one with: curve gateway allow {} NQN", export.name
+            )
+        ]
     commands = [f"  {command}" for command in export.connect_commands()]
     return ["Connect each host to every gateway:", *commands] if commands else []
 
@@ -55,7 +60,11 @@ def print_change(
     if export.problem:
         lines.append(f"It is not served yet: {export.problem}")
     elif not export.ready:
-        lines.append(f"Its gateways have yet to apply this. See: curve gateway show {export.name}")
+        lines.append(
+            command_text(
+                "Its gateways have yet to apply this. See: curve gateway show {}", export.name
+            )
+        )
     if len(export.paths) == 1 and not export.pinned:
         lines.append("It gets a second gateway as soon as one is up.")
     output.result({"export": export_fields(export), **more}, *lines, *connect_lines(export))

@@ -9,6 +9,7 @@ import typer
 from curve_py.cli.cluster import host_options as shared
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
+from curve_py.command_text import command_text
 from curve_py.discovery.host_layout import Layout
 
 
@@ -32,19 +33,24 @@ def run(
 
     output = Output(json)
     move = move_host(Layout(root), addresses, output.note, start=not no_start)
-    pairs = " ".join(f"{old}={new}" for old, new in move.moves.items())
+    pairs = [f"{old}={new}" for old, new in move.moves.items()]
     if move.to_restart:
         sentences = [f"Restart {', '.join(move.to_restart)}, and then repeat this command."]
     elif not move.is_finished:
         sentences = [
-            "This host is ready, but the metaservers have no leader yet. Run this on each other "
-            f"host: curve host move {pairs}"
+            command_text(
+                "This host is ready, but the metaservers have no leader yet. Run this on each "
+                "other host: curve host move {}",
+                pairs,
+            )
         ]
     else:
         sentences = ["The cluster uses the new addresses."]
     if move.is_finished and move.strands_others:
         sentences.append(
-            f"No metaserver has stayed. Run this on each other host: curve host move {pairs}"
+            command_text(
+                "No metaserver has stayed. Run this on each other host: curve host move {}", pairs
+            )
         )
     fields = {"moves": move.moves, "to_restart": move.to_restart, "finished": move.is_finished}
     output.result(fields, *sentences)

@@ -14,6 +14,7 @@ from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.verb import NamesArgument, for_each
 from curve_py.client import Cluster, KeyInfo
+from curve_py.command_text import command_text
 
 _NAMED_MAX = 20
 
@@ -51,7 +52,11 @@ def run(
                 *order_lines(key.backups),
             ]
             if any(each.paused for each in key.backups.orders):
-                lines.append(f"To resume its paused backups, run: curve backup adopt --key {name}")
+                lines.append(
+                    command_text(
+                        "To resume its paused backups, run: curve backup adopt --key {}", name
+                    )
+                )
             if not all(each.paused for each in key.backups.orders):
                 lines.append(
                     "The backups that go on have no recorded owner, so this key may have ordered "

@@ -14,6 +14,7 @@ from curve_py.cli.mirror.fields import (
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
+from curve_py.command_text import command_text
 
 
 def run(
@@ -30,5 +31,5 @@ def run(
     with Cluster.connect(dir) as cluster, following(output) as progress:
         mirror = cluster.mirrors().demote(name, wait=wait, progress=progress)
     what = "is a standby" if mirror.role == "standby" else "sends its final round"
-    advice = [f"Run `curve mirror promote {name}` in the other cluster."]
+    advice = [command_text("Run `curve mirror promote {}` in the other cluster.", name)]
     report(output, mirror, f"Mirror '{name}' {what}.", *advice * (mirror.peer_role != "primary"))

@@ -16,6 +16,7 @@ from curve_py.cli.mirror.fields import (
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
+from curve_py.command_text import command_text
 
 
 def run(
@@ -59,7 +60,7 @@ def run(
 
 
 def _advice(name: str, peer_role: str) -> list[str]:
-    resync = f"`curve mirror resync {name}`"
+    resync = command_text("`curve mirror resync {}`", name)
     if peer_role == "standby":
         return ["The other cluster was last seen as a standby, which needs no resync."]
     seen = "was last seen as" if peer_role == "primary" else "may be"

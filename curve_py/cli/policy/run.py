@@ -7,6 +7,7 @@ from dataclasses import asdict
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
+from curve_py.command_text import command_text
 
 
 def run(
@@ -19,7 +20,9 @@ def run(
         policy = cluster.policies().run(name)
     Output(json).result(
         {"policy": asdict(policy)},
-        f"Policy '{name}' runs now. See: curve protection --policy {name}"
+        (f"Policy '{name}' runs now. " + command_text("See: curve protection --policy {}", name))
         if all(each.kind != "empty" for each in policy.troubles)
-        else f"Policy '{name}' selects no volume. See: curve policy show {name}",
+        else (
+            f"Policy '{name}' selects no volume. " + command_text("See: curve policy show {}", name)
+        ),
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from curve_py.command_text import command_text
 from curve_py.records.pools import PoolInfo
 
 
@@ -13,8 +14,7 @@ def growth_sentence(pool: PoolInfo) -> str:
             "afterwards."
         )
     if pool.advised_copyset_count > pool.copyset_count:
-        return (
-            f"Its disks call for {pool.advised_copyset_count} copysets; "
-            f"`curve pool grow {pool.name}` adds them now."
+        return f"Its disks call for {pool.advised_copyset_count} copysets; " + command_text(
+            "`curve pool grow {}` adds them now.", pool.name
         )
     return ""

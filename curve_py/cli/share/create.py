@@ -25,6 +25,7 @@ from curve_py.cli.share.fields import NONE, access_line, mount_lines, share_fiel
 from curve_py.cli.traits import stripe_traits, volume_traits
 from curve_py.cli.volume.size import rounding_lines, size_text
 from curve_py.client import Cluster, ShareInfo, ShareList, Shares
+from curve_py.command_text import command_text
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConfigError, UnavailableError
 from curve_py.lists import split_list
@@ -112,8 +113,8 @@ def run(
     admitted = access_line(share)
     if own:
         admitted = (
-            f"It admits only this machine ({', '.join(share.allowed_networks)}). To admit others: "
-            f"curve share update {name} --allow NETWORK"
+            f"It admits only this machine ({', '.join(share.allowed_networks)}). "
+            + command_text("To admit others: curve share update {} --allow NETWORK", name)
         )
     output.result(
         {"share": share_fields(share), "changed": changed},

@@ -8,6 +8,7 @@ from dataclasses import asdict
 from typing import Any
 
 from curve_py.client import ShareInfo
+from curve_py.command_text import command_text
 from curve_py.sizes import format_size
 
 NONE = "none"  # as the value of --address or --allow
@@ -30,9 +31,10 @@ def used_text(share: ShareInfo) -> str:
 def access_line(share: ShareInfo) -> str:
     if share.allowed_networks:
         return f"It admits {', '.join(share.allowed_networks)}."
-    return (
-        "It admits only the Kubernetes nodes that it is published to. To admit other machines: "
-        f"curve share update {share.name} --allow NETWORK"
+    return command_text(
+        "It admits only the Kubernetes nodes that it is published to. To admit other "
+        "machines: curve share update {} --allow NETWORK",
+        share.name,
     )
 
 
@@ -48,8 +50,9 @@ def mount_lines(share: ShareInfo, server_count: int) -> Iterator[str]:
         yield f"On another machine, replace {share.address} with an address of {share.server}."
     if server_count > 1 and not share.floating_address:
         yield (
-            f"This mount uses the address of {share.server}, so it does not follow a takeover by "
-            f"another server. For one that does: curve share update {share.name} --address IP"
+            f"This mount uses the address of {share.server}, so it does not follow a takeover "
+            "by another server. "
+            + command_text("For one that does: curve share update {} --address IP", share.name)
         )
     if share.takeovers and not share.floating_address:
         yield "The share has moved. Mounts of an earlier server's address must be made again."

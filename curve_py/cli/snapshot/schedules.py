@@ -10,6 +10,7 @@ from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import plan_text, schedule_fields, time_text
 from curve_py.client import Cluster
+from curve_py.command_text import command_text
 from curve_py.durations import format_duration
 
 
@@ -38,6 +39,9 @@ def run(
             )
             for name, schedule in found
         ],
-        empty="There are no schedules; add one with "
-        f"`curve snapshot schedule {volume or 'VOLUME'} --every 1h --keep 24`.",
+        empty=command_text(
+            "There are no schedules; add one with `curve snapshot schedule {} --every 1h --keep "
+            "24`.",
+            volume or "VOLUME",
+        ),
     )

@@ -10,6 +10,7 @@ import typer
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
+from curve_py.command_text import command_text
 
 
 def run(
@@ -29,5 +30,6 @@ def run(
     with Cluster.connect(dir) as cluster:
         task = cluster.transfers().retry(task_id, url=url)
     Output(json).result(
-        {"task": asdict(task)}, f"Task {task_id} resumes. See: curve task wait {task_id}"
+        {"task": asdict(task)},
+        f"Task {task_id} resumes. " + command_text("See: curve task wait {}", task_id),
     )

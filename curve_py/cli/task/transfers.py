@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster, TransferInfo, VolumeInfo
+from curve_py.command_text import command_text
 from curve_py.records.transfers import OnProgress
 from curve_py.sizes import format_size
 
@@ -63,7 +64,9 @@ def report_load(
     lines = [f"{called} of {format_size(volume.size_bytes)} is ready for use."]
     lines += remarks if changed else ["It existed already. Nothing was changed."]
     if volume.load_id and (task := cluster.transfers().get(volume.load_id)).state != "done":
-        lines.append(f"It needs its source until it is loaded: curve task wait {task.task_id}")
+        lines.append(
+            command_text("It needs its source until it is loaded: curve task wait {}", task.task_id)
+        )
         if task.error:
             lines.append(f"It cannot be read at present. {task.error} {task.remedy}")
     output.result({"volume": volume_fields(volume), "changed": changed}, *lines)

@@ -10,6 +10,7 @@ import typer
 from curve_py.cli import repeat
 from curve_py.client import Cluster
 from curve_py.client.trash.operations import TrashedVolume
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, InvalidError, NotFoundError
 
 _NAMED_MAX = 8  # ids in one message
@@ -58,7 +59,7 @@ def check_not_only_trashed(cluster: Cluster, name: str) -> None:
         ids = " ".join(f"--id {each.volume_id}" for each in found[:_NAMED_MAX])
         raise ConflictError(
             f"'{name}' is in the trash, so it is not deleted for good.",
-            f"Check `curve trash list`, and run: curve trash purge {ids}",
+            command_text("Check `curve trash list`, and run: curve trash purge {}", ids),
         )
 
 

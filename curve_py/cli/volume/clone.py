@@ -16,6 +16,7 @@ from curve_py.cli.volume.fields import volume_fields
 from curve_py.cli.volume.left_behind import inheritance_lines
 from curve_py.cli.volume.size import rounding_lines, size_text
 from curve_py.client import Cluster, VolumeInfo
+from curve_py.command_text import command_text
 
 
 def run(
@@ -49,7 +50,8 @@ def run(
         {"volume": volume_fields(volume)},
         f"{'Share' if volume.is_share else 'Volume'} '{volume.name}' of "
         f"{size_text(volume.size_bytes)} is cloned from '{source}'.",
-        *[f"It loads in the background: curve task wait {volume.load_id}"] * bool(volume.load_id),
+        *[command_text("It loads in the background: curve task wait {}", volume.load_id)]
+        * bool(volume.load_id),
         *(rounding_lines(size, volume.size_bytes, volume.sector_bytes) if size else ()),
         *inherited,
     )

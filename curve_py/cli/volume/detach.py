@@ -12,6 +12,7 @@ from curve_py.cli.output import Output
 from curve_py.cli.volume import encryption
 from curve_py.client import Cluster
 from curve_py.client.core.attachment import FENCE_SECONDS
+from curve_py.command_text import command_text
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import NotFoundError
 from curve_py.local.agent import LocalAgent
@@ -65,8 +66,11 @@ def _detach(directory: ClusterDirectory, name: str, force: bool) -> None:
     if not found:
         raise NotFoundError(
             f"Volume '{name}' has no device on this machine.",
-            "`curve volume attachments` names who has it; what nobody uses any more is ended by: "
-            f"curve volume detach {name} --attachment ID",
+            command_text(
+                "`curve volume attachments` names who has it; what nobody uses any more is ended "
+                "by: curve volume detach {} --attachment ID",
+                name,
+            ),
         )
 
 

@@ -11,6 +11,7 @@ from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import wait_for
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster
+from curve_py.command_text import command_text
 
 
 def run(
@@ -36,9 +37,11 @@ def run(
         if (volume.load_id or volume.flattening) and wait:
             volume = cluster.volumes().flatten(name, explain=output.note)
     if volume.load_id:
-        state = f"is still loading, and needs its source. See: curve task wait {volume.load_id}"
+        state = command_text(
+            "is still loading, and needs its source. See: curve task wait {}", volume.load_id
+        )
     elif volume.flattening:
-        state = f"is being flattened. See: curve volume show {name}"
+        state = command_text("is being flattened. See: curve volume show {}", name)
     else:
         state = "is flat: it shares no data with a source."
     output.result({"volume": volume_fields(volume)}, f"Volume '{name}' {state}")

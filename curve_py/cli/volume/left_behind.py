@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from curve_py.cli.selection import labels_text
 from curve_py.cli.volume.fields import qos_text
 from curve_py.client import Cluster, VolumeInfo
+from curve_py.command_text import command_text
 from curve_py.errors import CurveError
 from curve_py.records.snapshots import is_snapshot_name
 from curve_py.rules import inheritance
@@ -45,8 +46,10 @@ def _differences(source: VolumeInfo, clone: VolumeInfo) -> Iterator[str]:
         yield f"Only '{source.name}' has these: {', '.join(parts)}."
     if policies := ", ".join(each.policy for each in schedules if each.policy):
         yield (
-            f"The policies of '{source.name}' ({policies}) may not select the clone. See: curve "
-            f"protection {clone.name}"
+            f"The policies of '{source.name}' ({policies}) may not select the clone. "
+            + command_text("See: curve protection {}", clone.name)
         )
     if clone.pool != source.pool:
-        yield f"To move the volume itself: curve volume move {source.name} --pool {clone.pool}"
+        yield command_text(
+            "To move the volume itself: curve volume move {} --pool {}", source.name, clone.pool
+        )

@@ -11,6 +11,7 @@ from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import wait_for
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster
+from curve_py.command_text import command_text
 from curve_py.rules import inheritance
 
 
@@ -38,7 +39,7 @@ def run(
     elif wait:
         state = f"has moved to pool '{pool}'."
     else:
-        state = f"is moving to pool '{pool}'. See: curve task wait {task_id}"
+        state = f"is moving to pool '{pool}'. " + command_text("See: curve task wait {}", task_id)
     output.result(
         {"volume": volume_fields(volume), "changed": bool(task_id)},
         f"Volume '{name}' {state}",

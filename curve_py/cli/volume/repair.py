@@ -68,7 +68,7 @@ def _latest(volume: pb.Volume) -> Repair:
     if repair is None:
         raise NotFoundError(
             f"Volume '{volume.name}' has no record of a repair.",
-            f"Request one with `{curve_command(f'volume repair {volume.name}')}`.",
+            f"Request one with `{curve_command('volume repair {}', volume.name)}`.",
         )
     if cause := repair.expiry(clock.now_ms()):
         failure = f"{cause} Stop the Pods that use it, repeat the command, and start them again."
@@ -96,7 +96,6 @@ def _about_snapshots(snapshots: list[str]) -> list[str]:
     return [
         f"Snapshot '{snapshots[0]}' has the content from before the repair.",
         "To go back to it, stop all users of the volume, and run "
-        f"`{curve_command(f'snapshot rollback {snapshots[0]}')}`.",
-        "It takes space until you run "
-        f"`{curve_command('snapshot delete ' + ' '.join(snapshots))}`.",
+        f"`{curve_command('snapshot rollback {}', snapshots[0])}`.",
+        f"It takes space until you run `{curve_command('snapshot delete {}', snapshots)}`.",
     ]

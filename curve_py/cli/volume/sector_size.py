@@ -10,6 +10,7 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster
+from curve_py.command_text import command_text
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.export_control.exports import Exports
 
@@ -31,7 +32,11 @@ def run(
     lines = [f"Volume '{name}' has sectors of {volume.sector_bytes} bytes."]
     if volume.sector_bytes != before.sector_bytes and volume.content != "new":
         lines.append(
-            "If its partitions are missing now, or its file system does not mount, go back with: "
-            f"curve volume sector-size {name} {before.sector_bytes}"
+            command_text(
+                "If its partitions are missing now, or its file system does not mount, go back "
+                "with: curve volume sector-size {} {}",
+                name,
+                before.sector_bytes,
+            )
         )
     Output(json).result({"volume": volume_fields(volume)}, *lines)

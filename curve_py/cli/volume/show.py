@@ -20,6 +20,7 @@ from curve_py.cli.volume.fields import (
     volume_fields,
 )
 from curve_py.client import Cluster, VolumeUsage
+from curve_py.command_text import command_text
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ForbiddenError
 from curve_py.export_control.exports import Exports, export_fields
@@ -51,14 +52,20 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
         PROPERTIES,
         [
             ("name", volume.name),
-            *[("share", f"see: curve share show {name}")] * volume.is_share,
-            *[("gateways", f"see: curve gateway show {name}")] * volume.is_exported,
-            *[("snapshot", f"see: curve snapshot show {name}")] * volume.is_snapshot,
+            *[("share", command_text("see: curve share show {}", name))] * volume.is_share,
+            *[("gateways", command_text("see: curve gateway show {}", name))] * volume.is_exported,
+            *[("snapshot", command_text("see: curve snapshot show {}", name))] * volume.is_snapshot,
             *[("standby of" if volume.is_standby else "mirror", volume.mirror)]
             * bool(volume.mirror),
             ("id", volume.volume_id),
             ("pool", volume.pool),
-            *[("moving to", f"{volume.moving_to}, see: curve task wait {volume.move_id}")]
+            *[
+                (
+                    "moving to",
+                    f"{volume.moving_to}, see: "
+                    + command_text("curve task wait {}", volume.move_id),
+                )
+            ]
             * bool(volume.move_id),
             ("size", format_size(volume.size_bytes)),
             ("health", ": ".join(filter(None, (condition.health, condition.problem)))),
@@ -81,8 +88,15 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
             *([("origin", origin_text(volume.origin))] if volume.origin else []),
             *[("cloned from", volume.source + " (being flattened)" * volume.flattening)]
             * bool(volume.source),
-            *[("not loaded yet", f"see: curve task wait {volume.load_id}")] * bool(volume.load_id),
-            *[("snapshots", f"{volume.snapshot_count}, see: curve snapshot list {name}")]
+            *[("not loaded yet", command_text("see: curve task wait {}", volume.load_id))]
+            * bool(volume.load_id),
+            *[
+                (
+                    "snapshots",
+                    f"{volume.snapshot_count}, see: "
+                    + command_text("curve snapshot list {}", name),
+                )
+            ]
             * bool(volume.snapshot_count),
             *(("schedule", schedule_text(each)) for each in volume.schedules),
             *(

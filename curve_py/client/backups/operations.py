@@ -16,6 +16,7 @@ from curve_py.client.core.calls import Blocking, Calling, Operation, Rpc
 from curve_py.client.core.requests import get_volume
 from curve_py.client.repositories.operations import locate
 from curve_py.client.transfers.operations import has_ended, load
+from curve_py.command_text import command_text
 from curve_py.durations import parse_duration
 from curve_py.errors import CurveError, InvalidError
 from curve_py.proto import meta_pb2
@@ -66,7 +67,9 @@ def create_backup(
     if not is_snapshot_name(snapshot):
         raise InvalidError(
             f"A backup copies a snapshot, and '{snapshot}' is not the name of one.",
-            f"Take one with `curve snapshot create {snapshot}@NAME`, and back that up.",
+            command_text(
+                "Take one with `curve snapshot create {}@NAME`, and back that up.", snapshot
+            ),
         )
     yield from get_volume(snapshot)  # a mistyped name must not create a repository
     where = yield from target(url, key_file, rate)

@@ -13,6 +13,7 @@ from curve_py.access.credential import Credential
 from curve_py.client.core.calls import Blocking, Operation
 from curve_py.client.core.requests import get_volume
 from curve_py.client.transfers.operations import load
+from curve_py.command_text import command_text
 from curve_py.errors import ExistsError, ForbiddenError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
@@ -72,8 +73,12 @@ def _sector_sentence(volume: VolumeInfo, image: Image) -> str:
         return f"It has sectors of {detected} bytes, {image.sector_reason}."
     return (
         f"It has sectors of {volume.sector_bytes} bytes, but may need {detected}, "
-        f"{image.sector_reason}. Once all servers are upgraded, run: curve volume sector-size "
-        f"{volume.name} {detected}"
+        f"{image.sector_reason}. "
+        + command_text(
+            "Once all servers are upgraded, run: curve volume sector-size {} {}",
+            volume.name,
+            detected,
+        )
     )
 
 

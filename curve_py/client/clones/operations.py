@@ -8,6 +8,7 @@ from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Operation, Pause, Rpc
 from curve_py.client.transfers import operations as transfer_operations
+from curve_py.command_text import command_text
 from curve_py.errors import CorruptError, CurveTimeoutError, InvalidError, NoSpaceError
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
@@ -91,7 +92,7 @@ def flatten(
         if seconds is not None and clock.monotonic() - began >= seconds:
             raise CurveTimeoutError(
                 f"Volume '{name}' is not flattened after {seconds:g} s.",
-                f"The cluster goes on with it. See: curve volume show {name}",
+                command_text("The cluster goes on with it. See: curve volume show {}", name),
             )
 
     checked_at, obstacles = began, _Obstacles(explain)

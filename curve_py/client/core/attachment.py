@@ -14,6 +14,7 @@ import sys
 from dataclasses import dataclass, field
 
 from curve_py.client.core.calls import Operation, Rpc, run
+from curve_py.command_text import command_text
 from curve_py.discovery.place import own_place
 from curve_py.errors import (
     ConflictError,
@@ -203,8 +204,11 @@ def detach(attachment: Attached) -> Operation[None]:
         raise UnavailableError(
             f"The volume is closed and its writes are durable, but it may still be attached. "
             f"{error.message}",
-            "Close it again once the metaservers answer, or run: "
-            f"curve volume detach NAME --attachment {attachment.attachment_id}",
+            command_text(
+                "Close it again once the metaservers answer, or run: curve volume detach NAME "
+                "--attachment {}",
+                attachment.attachment_id,
+            ),
         ) from error
 
 

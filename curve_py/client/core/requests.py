@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from curve_py.client.core.calls import Operation, Rpc
+from curve_py.command_text import command_text
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.volumes import VolumeInfo, volume_info
@@ -33,5 +34,6 @@ def get_volume(name: str) -> Operation[VolumeInfo]:
 def not_published(noun: str, name: str, node_id: str) -> NotFoundError:
     to_node = f" to node '{node_id}'" * bool(node_id)
     return NotFoundError(
-        f"{noun.capitalize()} '{name}' is not published{to_node}.", f"See: curve {noun} show {name}"
+        f"{noun.capitalize()} '{name}' is not published{to_node}.",
+        command_text("See: curve {} show {}", noun, name),
     )

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Operation, Rpc
+from curve_py.command_text import command_text
 from curve_py.errors import CurveTimeoutError, InvalidError
 from curve_py.lists import split_list
 from curve_py.nvme import NvmeHost
@@ -78,7 +79,7 @@ def wait(name: str, seconds: float) -> Operation[ExportInfo]:
             why = found.problem or "A gateway has not applied the last change."
             raise CurveTimeoutError(
                 f"The export of '{name}' is not ready after {seconds:g} s. {why}",
-                f"The cluster keeps trying. See: curve gateway show {name}",
+                command_text("The cluster keeps trying. See: curve gateway show {}", name),
             )
     return found
 

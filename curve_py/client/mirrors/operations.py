@@ -17,6 +17,7 @@ from curve_py.client.core.calls import Blocking, Operation, Pause, Rpc
 from curve_py.client.core.requests import get_volume
 from curve_py.client.repositories.operations import locate
 from curve_py.client.transfers.operations import PATIENCE_SECONDS
+from curve_py.command_text import command_text
 from curve_py.durations import parse_duration
 from curve_py.errors import (
     ConflictError,
@@ -222,7 +223,7 @@ def promote(
     if seconds and seconds > MIRROR_CATCH_UP_SECONDS_MAX:
         raise InvalidError(
             f"A forced promotion waits for at most {MIRROR_CATCH_UP_SECONDS_MAX} seconds.",
-            f"To wait longer, run `curve mirror sync {name}` first.",
+            command_text("To wait longer, run `curve mirror sync {}` first.", name),
         )
 
     def ask() -> Operation[Any]:

@@ -6,6 +6,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from curve_py.client.core.calls import Operation, Rpc
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.chunkservers import store_id_bytes
@@ -46,7 +47,7 @@ class Loss:
             f"Chunkserver {', '.join(ids)} may hold the only copy of acknowledged writes in "
             f"{self.copyset_count} copysets."
         )
-        command = f"curve chunkserver remove --lost --accept-loss {ids[0]}"
+        command = command_text("curve chunkserver remove --lost --accept-loss {}", ids[0])
         return ConflictError(
             " ".join([cause, *self.lines(_NAMES_IN_ERROR_MAX)]),
             f"Start the chunkservers that are down. If the data is gone for good, run `{command}`.",

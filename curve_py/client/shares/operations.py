@@ -13,6 +13,7 @@ from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Operation, Pause, Rpc
 from curve_py.client.core.requests import check_stripes
+from curve_py.command_text import command_text
 from curve_py.errors import CurveTimeoutError
 from curve_py.lists import split_list
 from curve_py.proto import meta_pb2
@@ -69,7 +70,7 @@ def wait(name: str, seconds: float) -> Operation[ShareInfo]:
             why = share.problem or share.warning or "Its server has not applied the last change."
             raise CurveTimeoutError(
                 f"Share '{name}' is not ready after {seconds:g} s. {why}",
-                f"The cluster keeps trying. See: curve share show {name}",
+                command_text("The cluster keeps trying. See: curve share show {}", name),
             )
         yield Pause(_POLL_SECONDS)
     return share

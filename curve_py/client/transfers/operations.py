@@ -8,6 +8,7 @@ from collections.abc import Callable
 from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Blocking, Operation, Pause, Rpc
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, CurveError, ErrorKind, InvalidError, error_of_kind
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
@@ -152,7 +153,10 @@ def load(
     while volume.load_id and not request.source.local and clock.monotonic() < deadline:
         transfer = yield from get(volume.load_id)
         if transfer.state == "failed":
-            more = f"Then run `curve task retry {volume.load_id}`, or delete '{volume.name}'."
+            more = (
+                command_text("Then run `curve task retry {}`, ", volume.load_id)
+                + f"or delete '{volume.name}'."
+            )
             raise _error_of(transfer, more)
         if transfer.size_bytes or transfer.error:
             break

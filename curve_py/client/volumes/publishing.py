@@ -5,6 +5,7 @@ from __future__ import annotations
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.client.core.requests import get_volume, not_published
+from curve_py.command_text import command_text
 from curve_py.errors import NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.volumes import MODE_TO_PROTO, AttachMode, VolumeInfo, attach_mode, volume_info
@@ -27,7 +28,11 @@ def unpublish(name: str, node_id: str, force: bool) -> Operation[list[str]]:
         raise NotFoundError(
             f"Volume '{name}' is not published to node '{node_id}', but attached there by "
             f"{attached[0].holder}.",
-            f"To end that: curve volume detach {name} --attachment {attached[0].attachment_id}",
+            command_text(
+                "To end that: curve volume detach {} --attachment {}",
+                name,
+                attached[0].attachment_id,
+            ),
         )
     request = pb.UnpublishVolumeRequest(
         volume_id=volume.volume_id, node_id=node_id, unless_in_use=not force

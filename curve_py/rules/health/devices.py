@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from curve_py.command_text import command_text
 from curve_py.proto.health_pb2 import DeviceTrouble
 from curve_py.proto.meta_pb2 import ClusterStatus
 from curve_py.rules.health.findings import Draft, finding
@@ -125,16 +126,19 @@ def _silent(trouble: DeviceTrouble) -> Draft:
         do(
             placed(
                 investigate(f"start {node} and its agent, or repair its network"),
-                f"$text (`$kubectl get pods --field-selector spec.nodeName={node}`)",
+                command_text("$text (`$kubectl get pods --field-selector spec.nodeName={}`)", node),
             )
         ),
         if_decided(
             "that node is gone for good",
             placed(
                 None,
-                f"release its Pods with `kubectl taint node {node} "
-                "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute` unless its Node is "
-                "deleted",
+                command_text(
+                    "release its Pods with `kubectl taint node {} "
+                    "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute` unless its Node "
+                    "is deleted",
+                    node,
+                ),
             ),
             detach,
         ),

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from curve_py.chart import RECOVERING
+from curve_py.command_text import command_text
 from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import ABSENT, REVERT_NOTICE_HOURS, Draft, finding
@@ -67,8 +68,8 @@ def giving_up(store: pb.Chunkserver, survey: Survey) -> Advice:
             note += ", so first try to bring the other chunkservers back"
         removal = run("chunkserver remove --lost --accept-loss", short_id(store), note=note)
     successor = (
-        f"give its Pod an empty claim as in 'A dead disk' in {RECOVERING}, or if the whole node is "
-        f"lost, run `$operator replace-node {store.server}`"
+        f"give its Pod an empty claim as in 'A dead disk' in {RECOVERING}, or if the whole "
+        "node is lost, " + command_text("run `$operator replace-node {}`", store.server)
     )
     return if_lost([store_id(store)], removal, placed(None, successor))
 

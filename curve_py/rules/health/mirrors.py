@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from curve_py.command_text import command_text
 from curve_py.durations import format_duration
 from curve_py.proto.mirror_pb2 import Mirror, MirrorGap
 from curve_py.rules.health.findings import Draft, finding
@@ -38,11 +39,14 @@ def _of_state(mirror: Mirror) -> Draft:
         if not mirror.synced_at_ms:
             what = "has no complete round on a standby yet"
         remedy = remedy or (
-            f"See `curve mirror show {name}` in both clusters. If rounds only take too "
-            "long, raise the rate limit or lengthen the interval."
+            command_text(
+                "See `curve mirror show {}` in both clusters. If rounds only take too long, "
+                "raise the rate limit or lengthen the interval.",
+                name,
+            )
         )
     remedies = list(_choices(mirror)) or [
-        do(investigate(remedy or f"see `curve mirror show {name}`"))
+        do(investigate(remedy or command_text("see `curve mirror show {}`", name)))
     ]
     return finding(code, name, f"Mirror '{name}' {what}. {mirror.problem}".strip(), *remedies)
 

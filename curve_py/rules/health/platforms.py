@@ -14,6 +14,7 @@ from itertools import starmap
 from string import Template
 
 from curve_py.chart import RECOVERING, Chart, chart_of
+from curve_py.command_text import command_text
 from curve_py.errors import CurveError
 from curve_py.proto import health_pb2, meta_pb2
 from curve_py.rules.health.causes import with_causes
@@ -84,14 +85,14 @@ class Site:
         if "$pod" in words and "POD" in names:
             words += _WHICH_POD
         chart = self.chart or Chart("NAMESPACE", "curve")
-        kubectl = f"kubectl -n {chart.namespace}"
+        kubectl = command_text("kubectl -n {}", chart.namespace)
         return Template(words).safe_substitute(
             text=text,
             kubectl=kubectl,
             operator=f"{kubectl} exec deployment/{chart.name}-operator -- curve-operator",
             name=chart.name,
-            pod=" ".join(names),
-            node=pods[0].node or "NODE",
+            pod=command_text("{}", list(names)),
+            node=command_text("{}", pods[0].node or "NODE"),
         )
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from curve_py.command_text import command_text
 from curve_py.proto import policy_pb2 as pb
 from curve_py.records.policies import PolicyTrouble, policy_trouble
 from curve_py.rules.health.findings import Draft, finding
@@ -41,7 +42,7 @@ def policy_findings(troubles: Iterable[pb.PolicyTrouble]) -> Iterator[Draft]:
 
 def _remedies(trouble: pb.PolicyTrouble) -> list[Advice]:
     name = trouble.policy
-    look = investigate(f"see `curve protection --policy {name}`")
+    look = investigate(command_text("see `curve protection --policy {}`", name))
     # The operator puts back what the chart's values declare.
     undeclare = placed(None, "take it off the chart's value policies if it is there")
     delete = if_decided("it is not needed", run("policy delete", name), undeclare)
@@ -53,7 +54,10 @@ def _remedies(trouble: pb.PolicyTrouble) -> list[Advice]:
             adopt = run("backup adopt", "--key", trouble.owner)
             return [if_decided("you trust all that the key has set up", adopt), delete]
         case "empty":
-            return [do(investigate(f"check its selector in `curve policy show {name}`")), delete]
+            return [
+                do(investigate(command_text("check its selector in `curve policy show {}`", name))),
+                delete,
+            ]
         case "uncovered":
             return [do(look, investigate("change the policy or the volumes' other schedules"))]
         case "late":

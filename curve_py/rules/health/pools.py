@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from curve_py.command_text import command_text
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Draft, finding
 from curve_py.rules.health.placement import disk_shared, placement_cause, placement_remedy
@@ -72,8 +73,11 @@ def _pool_settings(pool: pb.Pool) -> Iterator[Draft]:
             do(
                 placed(
                     investigate("raise the limit with `curve pool update`"),
-                    "raise the limit in the chart's values (pool.quota, pool.overcommit or pools), "
-                    f"or with `curve pool update {pool.name}` if they do not set it",
+                    command_text(
+                        "raise the limit in the chart's values (pool.quota, pool.overcommit or "
+                        "pools), or with `curve pool update {}` if they do not set it",
+                        pool.name,
+                    ),
                 )
             ),
             if_decided("some volumes are not needed", investigate("delete them")),

@@ -8,12 +8,12 @@ platforms.py words it for the others. A step that names a host command needs `pl
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from itertools import groupby
 
+from curve_py.command_text import command_text
 from curve_py.proto.health_pb2 import ServerPod
 
 
@@ -147,7 +147,7 @@ class Advice:
 def run(verb: str, *arguments: str, host: str = "", note: str = "") -> RemedyStep:
     """`verb` has the fixed words, as in run("chunkserver remove --lost", store_id)."""
     argv = ("curve", *verb.split(), *arguments)
-    what = f"`{shlex.join(argv)}`" + (host and f" on {host}") + (note and f" ({note})")
+    what = command_text("`{}`", list(argv)) + (host and f" on {host}") + (note and f" ({note})")
     return RemedyStep(Action.RUN, ACTIONS[Action.RUN][0].format(what), argv=argv, host=host)
 
 

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from curve_py.chart import RECOVERING
+from curve_py.command_text import command_text
 from curve_py.disk_faults import describe_fault
 from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
@@ -278,9 +279,15 @@ def _is_down(host: str, servers: Sequence[_Server], survey: Survey) -> bool:
 def _host_down(host: str, servers: Sequence[_Server]) -> Draft:
     subjects = [each.subject for each in servers]
     start = step(Action.START, f"the host {host} and its servers")
-    node = f"bring the node {host} back (`kubectl describe node {host}` says what it lacks)"
-    replacing = f"add a node unless one is free, and run `$operator replace-node {host}`"
-    removal = placed(run("host remove --lost", host), replacing)
+    node = (
+        f"bring the node {host} back (`{command_text('kubectl describe node {}', host)}` says "
+        "what it lacks)"
+    )
+    replacing = command_text(
+        "add a node unless one is free, and run `$operator replace-node {}`", host
+    )
+    operand = ["--", host] if host.startswith("-") else [host]
+    removal = placed(run("host remove --lost", *operand), replacing)
     remedies = after_return(
         servers[0].pod,
         do(*(placed(replace(start, subject=each), node) for each in subjects)),

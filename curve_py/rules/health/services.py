@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from curve_py.chart import RECOVERING
+from curve_py.command_text import command_text
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.health_pb2 import CrashLoop, SilentExporter
 from curve_py.rules.health.findings import Draft, finding
@@ -52,7 +53,10 @@ def _removed(survey: Survey, loop: CrashLoop) -> Draft | None:
         "again.",
         do(
             placed(
-                investigate(f"run `systemctl disable --now {unit}` on {loop.hostname}", loop.name),
+                investigate(
+                    f"run `{command_text('systemctl disable --now {}', unit)}` on {loop.hostname}",
+                    loop.name,
+                ),
                 f"replace the server of the Pod {loop.hostname} as in {RECOVERING}",
             )
         ),

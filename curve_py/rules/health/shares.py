@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from curve_py.command_text import command_text
 from curve_py.records.shares import ShareInfo, ShareList, ShareUsage
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Draft, finding
 from curve_py.rules.health.remedies import do, if_decided, investigate, placed, run
@@ -19,7 +20,9 @@ def share_findings(listed: ShareList, *, is_one_machine: bool) -> Iterator[Draft
     for share in listed.shares:
         if share.problem:
             first = in_its_log(
-                f"See `curve share show {share.name}` and the log of its share server"
+                command_text(
+                    "See `curve share show {}` and the log of its share server", share.name
+                )
             )
             if not servers:
                 hosts = ", ".join(each.node_id for each in listed.servers[:5]) or "their hosts"
@@ -83,7 +86,10 @@ def _space(share: ShareInfo, usage: ShareUsage) -> Iterator[Draft]:
             f"Share '{share.name}' has used {used}.",
             do(
                 investigate(
-                    f"grow it through its claim, or with `curve share resize {share.name} SIZE`"
+                    command_text(
+                        "grow it through its claim, or with `curve share resize {} SIZE`",
+                        share.name,
+                    )
                 )
             ),
             if_decided("some files are not needed", investigate("delete them")),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from curve_py.command_text import command_text
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import Advice, RemedyStep, investigate, placed, run
@@ -52,8 +53,10 @@ def in_its_log(text: str, subject: str = "") -> RemedyStep:
 
 
 def in_their_logs(text: str, component: str) -> RemedyStep:
-    pods = f"-l app.kubernetes.io/component={component}"
-    return placed(investigate(text), f"$text (`$kubectl logs --prefix --tail=100 {pods}`)")
+    pods = ["-l", f"app.kubernetes.io/component={component}"]
+    return placed(
+        investigate(text), command_text("$text (`$kubectl logs --prefix --tail=100 {}`)", pods)
+    )
 
 
 def disk_growth(store: pb.Chunkserver) -> RemedyStep:

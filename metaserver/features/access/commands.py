@@ -10,6 +10,7 @@ import re
 from dataclasses import dataclass, replace
 
 from curve_py.access.key import Role
+from curve_py.command_text import command_text
 from curve_py.types import NODE_CHARACTERS_MAX
 from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
@@ -79,7 +80,9 @@ def _enrolled(known: KeyRecord, command: CreateKey) -> KeyRecord:
         raise RefusedError(
             Reason.FORBIDDEN,
             f"The key '{known.name}' was revoked.",
-            f"To let its service enrol again, run: curve key revoke {known.name} --forget",
+            command_text(
+                "To let its service enrol again, run: curve key revoke {} --forget", known.name
+            ),
         )
     is_alike = (known.role, known.pool, known.subject) == (new.role, new.pool, new.subject)
     if not (command.enrol and is_alike):

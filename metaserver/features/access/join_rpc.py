@@ -14,6 +14,7 @@ from curve_py import clock
 from curve_py.access.host_keys import host_key_name, host_key_subject
 from curve_py.access.key import Role
 from curve_py.access.token_names import BY_KEYRING, by_key, token_name
+from curve_py.command_text import command_text
 from curve_py.durations import format_duration
 from curve_py.errors import ExistsError, InvalidError, UnavailableError
 from curve_py.proto import join_pb2 as pb
@@ -120,7 +121,9 @@ def _check_service(state: MetaState, role: str, request: pb.AdmitNodeRequest) ->
     if (name := host_key_name(role, host)) in state.keys:
         raise ExistsError(
             f"The key '{name}' exists already, or was revoked.",
-            f"To replace it, run this on a host with servers: curve key revoke {name} --forget",
+            command_text(
+                "To replace it, run this on a host with servers: curve key revoke {} --forget", name
+            ),
         )
     has_work = (role == Role.GATEWAY and state.export_count(host)) or (
         role == Role.SHARE_SERVER and state.shares_served_by(host)
@@ -140,7 +143,8 @@ def _check_name_is_free(state: MetaState, key_name: str, node_id: str) -> None:
         if key.name == key_name or (key.role is Role.NODE and key.subject == node_id):
             raise ExistsError(
                 f"The host with the key '{key.name}' already has the name {node_id!r}.",
-                f"{_RENAME} If it replaces that host, run: curve key revoke {key.name} --forget",
+                f"{_RENAME} If it replaces that host, run: "
+                + command_text("curve key revoke {} --forget", key.name),
             )
 
 

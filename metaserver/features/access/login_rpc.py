@@ -14,6 +14,7 @@ from typing import Any
 
 from curve_py.access.key import Role
 from curve_py.access.pod_keys import NODE_PREFIX, pod_key_name
+from curve_py.command_text import command_text
 from curve_py.errors import ConfigError, ForbiddenError, InvalidError
 from curve_py.proto.keys_pb2 import CreateKeyRequest, KeyInfo
 from curve_py.proto.login_pb2 import LogInRequest
@@ -62,7 +63,9 @@ class LoginCalls:
         if of_node and of_node.revoked_at_ms:
             raise ForbiddenError(
                 f"The key of the node {node} was revoked, so none of its Pods may log in.",
-                f"To admit the node again, run: curve key revoke {of_node.name} --forget",
+                command_text(
+                    "To admit the node again, run: curve key revoke {} --forget", of_node.name
+                ),
             )
         wanted.public_key = request.public_key
         wanted.header.protocol_version = PROTOCOL_VERSION

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from curve_py import clock
+from curve_py.command_text import command_text
 from curve_py.proto import gateway_pb2 as pb
 from metaserver.features.gateways.commands.gateways import Trouble
 from metaserver.features.gateways.records import Export
@@ -164,8 +165,8 @@ class GatewayHeartbeats(ServerHeartbeats[GatewayHeartbeat]):
             return "All its gateways were removed. Start a gateway."
         if all(self.state_of(name) is GatewayState.DOWN for name in export.gateways):
             return (
-                f"None of its gateways is up. Start {' or '.join(export.gateways)}, or choose "
-                f"others with `curve gateway move {volume.name}`."
+                f"None of its gateways is up. Start {' or '.join(export.gateways)}, "
+                + command_text("or choose others with `curve gateway move {}`.", volume.name)
             )
         state, report = self.state_of(export.active), self.report_of(export, export.active)
         if not export.active or state is GatewayState.DOWN:

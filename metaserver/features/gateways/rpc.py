@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from curve_py.access.key import Role
+from curve_py.command_text import command_text
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.nvme import parse_host_nqn
 from curve_py.proto import gateway_pb2 as pb
@@ -163,7 +164,7 @@ class GatewayCalls(Calls):
         if export is None:
             raise NotFoundError(
                 f"Volume '{volume.name}' is not exported on gateways.",
-                f"Export it with: curve gateway export {volume.name}",
+                command_text("Export it with: curve gateway export {}", volume.name),
             )
         return export
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from curve_py.command_text import command_text
 from curve_py.durations import format_duration
 from curve_py.proto.mirror_pb2 import MirrorGap, MirrorSighting
 from metaserver.domain import mirrors
@@ -31,15 +32,21 @@ def own_gaps(state: MetaState, mirror: Mirror) -> Iterator[MirrorGap]:
                 kind="outside",
                 volume=volume.name,
                 problem=f"'{volume.name}' is back from the trash, but could not join it again.",
-                remedy="Add it while this cluster is the primary, or leave it out with `curve "
-                f"mirror disable {mirror.name} --volume {volume.name}`.",
+                remedy=command_text(
+                    "Add it while this cluster is the primary, or leave it out with `curve "
+                    "mirror disable {} --volume {}`.",
+                    mirror.name,
+                    volume.name,
+                ),
             )
 
 
 def _of_standby(
     state: MetaState, mirror: Mirror, kept: Round, present: dict[str, Volume]
 ) -> Iterator[MirrorGap]:
-    sync = f"Run `curve mirror sync {mirror.name}` in the other cluster, and then here."
+    sync = command_text(
+        "Run `curve mirror sync {}` in the other cluster, and then here.", mirror.name
+    )
     if mirror.head is None:
         problem = "It reads all data again, and has only its data from before the resync."
         yield MirrorGap(kind="round", problem=problem, remedy="Wait for that round.")
@@ -68,7 +75,9 @@ def _misnamed(volume: Volume, name: str) -> MirrorGap:
         kind="misnamed",
         volume=volume.name,
         problem=f"The other cluster's '{name}' is '{volume.name}' here.",
-        remedy=f"Once that name is free, run `curve volume rename {volume.name} {name}`.",
+        remedy=command_text(
+            "Once that name is free, run `curve volume rename {} {}`.", volume.name, name
+        ),
     )
 
 
@@ -86,10 +95,15 @@ def _of_schedule(volume: Volume, wanted: MemberSchedule) -> MirrorGap:
             "may use: `curve repository create`."
         )
     else:
-        remedy = (
-            f"Run `curve snapshot schedule {volume.name} --name {wanted.name} --every "
-            f"{format_duration(wanted.every_seconds)} --keep {wanted.keep} --backup-to URL"
-            f"{' --key-file FILE' * wanted.encrypted}` in this cluster."
+        place = ["URL", "--key-file", "FILE"] if wanted.encrypted else ["URL"]
+        remedy = command_text(
+            "Run `curve snapshot schedule {} --name {} --every {} --keep {} --backup-to {}` "
+            "in this cluster.",
+            volume.name,
+            wanted.name,
+            format_duration(wanted.every_seconds),
+            wanted.keep,
+            place,
         )
     fate = "would stop after a promotion" if volume.is_standby else "have stopped since the switch"
     problem = f"The {what} of '{volume.name}' by the {source} {fate}."
@@ -115,8 +129,10 @@ def peer_gaps(state: MetaState, mirror: Mirror, found: MirrorSighting) -> Iterat
             kind="round",
             volume=name,
             problem=f"'{name}' has joined, left, or got a name or setting that the standby lacks.",
-            remedy=f"Wait, or run `curve mirror sync {mirror.name}` here and then in the standby.",
+            remedy=command_text(
+                "Wait, or run `curve mirror sync {}` here and then in the standby.", mirror.name
+            ),
         )
     for problem in found.peer_gaps:
-        remedy = f"See `curve mirror show {mirror.name}` in the other cluster."
+        remedy = command_text("See `curve mirror show {}` in the other cluster.", mirror.name)
         yield MirrorGap(kind="peer", problem=f"The standby reports: {problem}", remedy=remedy)

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from curve_py import clock
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, InvalidError, UnavailableError
 from curve_py.proto import mirror_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
@@ -209,14 +210,14 @@ class MirrorCalls(MirrorCallsBase):
     def _is_ready(self, mirror: Mirror, found: pb.MirrorSighting, peer_round: str) -> bool:
         """False while the final round is on its way. Raises ConflictError if none will come."""
         name = mirror.name
-        force = f"`curve mirror promote {name} --force`"
+        force = command_text("`curve mirror promote {} --force`", name)
         if (verdict := self._sightings.verdict(mirror)).state == "stopped" and found.peer_role:
             raise ConflictError(f"Mirror '{name}' has stopped. {verdict.problem}", verdict.remedy)
         if found.peer_role == MirrorRole.PRIMARY:
             raise ConflictError(
                 f"The other cluster is still the primary of mirror '{name}'.",
-                f"Run `curve mirror demote {name}` there first. If it is lost, {force} goes on "
-                "with the last complete round.",
+                command_text("Run `curve mirror demote {}` there first. ", name)
+                + f"If it is lost, {force} goes on with the last complete round.",
             )
         if found.peer_role == MirrorRole.DEMOTING:
             return False
@@ -257,7 +258,7 @@ class MirrorCalls(MirrorCallsBase):
         if self._sightings.is_of_copy(mirror) or (found and found.peer_role != MirrorRole.PRIMARY):
             raise ConflictError(
                 f"Mirror '{name}' has no primary in another cluster, whose data it could take.",
-                f"See `curve mirror show {name}` in both clusters.",
+                command_text("See `curve mirror show {}` in both clusters.", name),
             )
         is_following = mirror.role is MirrorRole.STANDBY and not mirror.halted
         if is_following and not (found and found.state):

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from curve_py import clock
+from curve_py.command_text import command_text
 from curve_py.errors import ErrorKind
 from curve_py.proto.mirror_pb2 import MirrorGap, MirrorSighting
 from curve_py.rules.health.findings import MIRROR_GRACE_SECONDS, MIRROR_LAG_INTERVALS
@@ -182,15 +183,19 @@ class Sightings:
             if not found.after_ms and _has_lost_standby(mirror):
                 problem = f"No cluster is known to follow it since its promotion. {problem}"
                 remedy = (
-                    f"{remedy} When the repository answers, run `curve mirror resync "
-                    f"{mirror.name}` in the other cluster if that is still a primary."
+                    f"{remedy} When the repository answers, "
+                    + command_text(
+                        "run `curve mirror resync {}` in the other cluster if that is still a "
+                        "primary.",
+                        mirror.name,
+                    )
                 ).strip()
             return Verdict(state, problem, remedy, progress.error_kind)
         if self.synced_at_ms(mirror) > clock.now_ms() + _SKEW_MS_MAX:
             problem = "Its newest round has a time in the future, so its age is not known."
             return Verdict("unknown", problem, "Set the clocks of both clusters' metaservers.")
         if is_late and self._is_in_switch(mirror):
-            remedy = f"Finish the switch with `curve mirror promote {mirror.name}`."
+            remedy = command_text("Finish the switch with `curve mirror promote {}`.", mirror.name)
             return Verdict("unknown", "The repository shows no cluster as the primary.", remedy)
         if not (is_late or (found.after_ms and self._has_worker(mirror))):
             return Verdict("unknown")
@@ -202,24 +207,32 @@ class Sightings:
         state, name = self._replicator.state, mirror.name
         task = state.transfers.open[mirror.transfer_id]
         if self.is_of_copy(mirror):
-            remedy = f"Run `curve mirror disable {name}`, which leaves the original's mirror alone."
+            remedy = command_text(
+                "Run `curve mirror disable {}`, which leaves the original's mirror alone.", name
+            )
             return Verdict("stopped", "This cluster is a copy of the one that has it.", remedy)
         if mirror.halted:
-            keep = f"`curve mirror promote {name} --force` keeps this cluster's data"
+            keep = command_text("`curve mirror promote {} --force` keeps this cluster's data", name)
             if mirror.role is MirrorRole.STANDBY:
-                keep = f"`curve mirror disable {name}` frees the volumes, perhaps in mid-round"
-            take = f"`curve mirror resync {name}` takes the data of the other cluster"
+                keep = command_text(
+                    "`curve mirror disable {}` frees the volumes, perhaps in mid-round", name
+                )
+            take = command_text(
+                "`curve mirror resync {}` takes the data of the other cluster", name
+            )
             return Verdict("stopped", mirror.halted, f"{take}, if that is the primary. {keep}.")
         if is_paused(state, task.remote):
-            remedy = f"If you trust its repository, run `curve backup adopt {name}`."
+            remedy = command_text("If you trust its repository, run `curve backup adopt {}`.", name)
             return Verdict("stopped", "The key that has set it up was revoked.", remedy)
         if not task.is_active:
             remedy = "Repeat `curve mirror enable` or `curve mirror follow`."
             return Verdict("stopped", task.progress.error, remedy)
         if mirror.role is MirrorRole.RESYNCING:
-            remedy = f"If it was interrupted, repeat `curve mirror resync {name}`."
+            remedy = command_text("If it was interrupted, repeat `curve mirror resync {}`.", name)
             return Verdict("stopped", "A resync has not finished.", remedy)
         if mirror.role is MirrorRole.ENDING and (error := self.progress(mirror).error):
-            remedy = f"`curve mirror disable {name} --force` ends it without the repository."
+            remedy = command_text(
+                "`curve mirror disable {} --force` ends it without the repository.", name
+            )
             return Verdict("stopped", error, remedy)
         return None

@@ -10,6 +10,7 @@ import re
 from dataclasses import replace
 
 from curve_py import clock
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, ExistsError, InvalidError, NotFoundError
 from curve_py.proto import policy_pb2 as pb
 from curve_py.proto.transfer_pb2 import Deletions
@@ -196,7 +197,9 @@ def _with_backup(
     if not target and is_revoked(state, policy.owner):
         raise ConflictError(
             f"The revoked key '{policy.owner.key}' has chosen the repository of '{policy.name}'.",
-            f"Give --backup-to, or run `curve backup adopt --key {policy.owner.key}` first.",
+            command_text(
+                "Give --backup-to, or run `curve backup adopt --key {}` first.", policy.owner.key
+            ),
         )
     if request.HasField("bytes_per_second"):
         backup = replace(backup, bytes_per_second=request.bytes_per_second)

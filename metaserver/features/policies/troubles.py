@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from curve_py import clock
+from curve_py.command_text import command_text
 from curve_py.proto import policy_pb2 as pb
 from curve_py.types import DELETED_MARK
 from metaserver.domain import schedules
@@ -58,7 +59,9 @@ def schedule_trouble(
 
 
 def _paused(policy: Policy) -> Trouble:
-    return Trouble("paused", f"It protects nothing until `curve policy resume {policy.name}`.")
+    return Trouble(
+        "paused", command_text("It protects nothing until `curve policy resume {}`.", policy.name)
+    )
 
 
 def uncovered_trouble(state: MetaState, policy: Policy, volume: Volume) -> Trouble | None:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from curve_py.command_text import command_text
 from metaserver.domain import fates, pool_moves, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text
@@ -73,7 +74,7 @@ def move_volume(state: MetaState, command: MoveVolume) -> Volume:
             raise RefusedError(
                 Reason.CONFLICT,
                 f"Volume '{volume.name}' is moving to pool '{move_of(known).pool_name}'.",
-                f"Wait for that, or run `curve task cancel {known.transfer_id}`.",
+                command_text("Wait for that, or run `curve task cancel {}`.", known.transfer_id),
             )
         if not known.is_active:
             transfers.restart(state, known)
@@ -96,7 +97,7 @@ def _check_counts(state: MetaState, volume: Volume) -> None:
         raise RefusedError(
             Reason.FULL,
             f"Volume '{volume.name}' has begun {MOVES_MAX} moves, as many as it may.",
-            f"Copy it instead: curve volume clone {volume.name} NAME --pool POOL",
+            command_text("Copy it instead: curve volume clone {} NAME --pool POOL", volume.name),
         )
 
 

@@ -14,6 +14,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
 from curve_py import clock
+from curve_py.command_text import command_text
 from curve_py.errors import CurveError, NoSpaceError, NotLeaderError, UnavailableError
 from curve_py.supervisor import wait_for
 from metaserver.domain import pool_moves
@@ -116,8 +117,11 @@ class PoolMoves:
             raise NoSpaceError(
                 f"A store of pool {move_of(transfer).pool_name} is nearly full, so "
                 f"'{transfer.name}' stays where it has room.",
-                "Free space there, or add chunkservers. Or give the move up: curve task cancel "
-                f"{transfer.transfer_id}",
+                command_text(
+                    "Free space there, or add chunkservers. Or give the move up: curve task "
+                    "cancel {}",
+                    transfer.transfer_id,
+                ),
             )
 
     def _is_nearly_full(self, volume: Volume) -> bool:

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from curve_py.access.key import Role
+from curve_py.command_text import command_text
 from curve_py.types import POLICY_MARK
 from metaserver.domain import policies, quotas, repositories
 from metaserver.domain.pool_moves import move_of, snapshots_of
@@ -39,10 +40,13 @@ def check_movable(state: MetaState, volume: Volume, pool: Pool) -> None:
 def _lasting(state: MetaState, volume: Volume, pool: Pool) -> Iterator[tuple[str, str]]:
     if volume.mirror:
         name = volume.mirror.name
-        leave = f"curve mirror disable {name} --volume {volume.name}"
+        leave = command_text("curve mirror disable {} --volume {}", name, volume.name)
         yield f"it is in mirror '{name}'", f"Take it out with `{leave}`, and add it afterwards."
     if load := state.load_of(volume.volume_id):
-        yield "it is still loading", f"Wait for that: curve task wait {load.transfer_id}"
+        yield (
+            "it is still loading",
+            command_text("Wait for that: curve task wait {}", load.transfer_id),
+        )
     if (count := len(snapshots_of(state, volume.volume_id))) > CHAIN_SNAPSHOTS_MAX:
         yield (
             f"its {count} snapshots would form one chain there",
@@ -66,14 +70,18 @@ def _lasting(state: MetaState, volume: Volume, pool: Pool) -> Iterator[tuple[str
             yield (
                 f"its schedule '{schedule.name}' sends backups for the key '{key.name}', which is "
                 f"limited to pool '{key.pool}'",
-                "Remove that schedule, and add it again with your own key: curve snapshot "
-                f"unschedule {volume.name} {schedule.name}",
+                command_text(
+                    "Remove that schedule, and add it again with your own key: curve snapshot "
+                    "unschedule {} {}",
+                    volume.name,
+                    schedule.name,
+                ),
             )
     for policy in _lost_policies(state, volume, pool):
         yield (
             f"policy '{policy.name}' would no longer protect it there",
-            f"Change that policy, or create one for pool '{pool.name}'. See: curve policy show "
-            f"{policy.name}",
+            f"Change that policy, or create one for pool '{pool.name}'. "
+            + command_text("See: curve policy show {}", policy.name),
         )
 
 

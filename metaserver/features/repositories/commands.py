@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
+from curve_py.command_text import command_text
 from metaserver.domain import fates, schedules, transfers
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text, joined
@@ -164,7 +165,7 @@ def delete_repository(state: MetaState, command: DeleteRepository) -> Done:
         raise RefusedError(
             Reason.CONFLICT,
             f"Repository '{name}' is in use by {user}.",
-            f"`curve repository show {name}` lists its users. Remove them first.",
+            command_text("`curve repository show {}` lists its users. Remove them first.", name),
         )
     del state.repositories[name]
     state.next_version()

@@ -13,6 +13,7 @@ from curve_py import clock
 from curve_py.access.host_keys import host_key_name
 from curve_py.access.key import Role
 from curve_py.chart import by_place
+from curve_py.command_text import command_text
 from curve_py.proto import share_pb2 as pb
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.shares.records import Share, ShareStep
@@ -208,9 +209,11 @@ class ShareHeartbeats(ServerHeartbeats[ServerHeartbeat]):
         else:
             return ""
         return (
-            f"Its server {home} {cause} The share waits up to {math.ceil(seconds / 60)} more min "
-            f"for {home}, because mounts of that address cannot follow a move. It moves at once "
-            f"with `curve share update {volume.name} --address IP`."
+            f"Its server {home} {cause} The share waits up to {math.ceil(seconds / 60)} more "
+            f"min for {home}, because mounts of that address cannot follow a move. "
+            + command_text(
+                "It moves at once with `curve share update {} --address IP`.", volume.name
+            )
         )
 
 

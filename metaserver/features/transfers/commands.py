@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
+from curve_py.command_text import command_text
 from curve_py.types import POLICY_MARK
 from metaserver.domain import fates, schedules, transfers
 from metaserver.domain.command import Command, handles
@@ -121,13 +122,15 @@ def cancel_transfer(state: MetaState, command: CancelTransfer) -> TransferChange
         raise RefusedError(
             Reason.CONFLICT,
             f"Task {transfer.transfer_id} runs mirror '{transfer.name}'.",
-            f"End it with `curve mirror disable {transfer.name}`.",
+            command_text("End it with `curve mirror disable {}`.", transfer.name),
         )
     if transfer.has_switched:
         raise RefusedError(
             Reason.CONFLICT,
             f"Volume '{transfer.name}' is in its new pool already.",
-            f"Wait for the task, and move it back: curve task wait {transfer.transfer_id}",
+            command_text(
+                "Wait for the task, and move it back: curve task wait {}", transfer.transfer_id
+            ),
         )
     if transfer.move:  # a reason stays only if the cluster cancels it
         transfer = replace(transfer, progress=replace(transfer.progress, error="", remedy=""))
@@ -171,7 +174,7 @@ def need_open(state: MetaState, transfer_id: int) -> Transfer:
         raise RefusedError(
             Reason.NOT_FOUND,
             f"There is no unfinished backup, load or move with the id {transfer_id}.",
-            f"See how it has ended: curve task show {transfer_id}"
+            command_text("See how it has ended: curve task show {}", transfer_id)
             if transfer_id in state.transfers.ended
             else "See: curve task list",
         )

@@ -6,10 +6,10 @@ Thread: the asyncio loop.
 
 from __future__ import annotations
 
-import shlex
 from dataclasses import replace
 
 from curve_py.backup.named import AWS_VARIABLES, renewal_remedy, repository_remedy
+from curve_py.command_text import command_text
 from curve_py.durations import format_duration
 from metaserver.domain.state import MetaState
 from metaserver.features.transfers.records import Progress, Transfer, TransferKind
@@ -26,18 +26,23 @@ def with_renewal(state: MetaState, transfer: Transfer, progress: Progress) -> Pr
 
 def _renewal(state: MetaState, transfer: Transfer) -> str:
     """A retry would mend only one backup of a schedule."""
-    url, volume = shlex.quote(transfer.remote.url), state.volumes.get(transfer.volume_id)
-    url += " --key-file FILE" * bool(transfer.remote.recipient)
+    url, volume = [transfer.remote.url], state.volumes.get(transfer.volume_id)
+    if transfer.remote.recipient:
+        url += ["--key-file", "FILE"]
     if transfer.kind is TransferKind.MIRROR:
         return f"repeat the `curve mirror enable` or `curve mirror follow` of '{transfer.name}'"
     if transfer.kind is TransferKind.METADATA and transfer.schedule and state.metadata_schedule:
         every = format_duration(state.metadata_schedule.every_seconds)
-        return f"run `curve metadata schedule --to {url} --every {every}`"
+        return command_text("run `curve metadata schedule --to {} --every {}`", url, every)
     if not (volume and (schedule := volume.schedule(transfer.schedule))):
-        return f"run `curve task retry {transfer.transfer_id}`"
+        return command_text("run `curve task retry {}`", transfer.transfer_id)
     if schedule.policy:
-        return f"run `curve policy update {schedule.policy} --backup-to {url}`"
-    return (
-        f"run `curve snapshot schedule {volume.name} --name {schedule.name} --every "
-        f"{format_duration(schedule.every_seconds)} --keep {schedule.keep} --backup-to {url}`"
+        return command_text("run `curve policy update {} --backup-to {}`", schedule.policy, url)
+    return command_text(
+        "run `curve snapshot schedule {} --name {} --every {} --keep {} --backup-to {}`",
+        volume.name,
+        schedule.name,
+        format_duration(schedule.every_seconds),
+        schedule.keep,
+        url,
     )

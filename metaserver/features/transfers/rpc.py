@@ -9,6 +9,7 @@ from typing import Any
 from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.backup.blocks import WINDOW_BYTES
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, CurveError, InvalidError, NotFoundError
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
@@ -82,7 +83,7 @@ class TransferCalls(Calls):
         if (name := transfer.remote.repository) and request.secrets.ByteSize():
             raise InvalidError(
                 f"Task {transfer.transfer_id} uses the credentials of repository '{name}'.",
-                f"Change them with `curve repository update {name} --credentials`.",
+                command_text("Change them with `curve repository update {} --credentials`.", name),
             )
         merged = unseal(self._credential, transfer.remote.secrets)
         if request.secrets.access_key_id:

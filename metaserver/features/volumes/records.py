@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
+from curve_py.command_text import command_text
 from curve_py.qos import NO_LIMITS, QosLimits
 from curve_py.types import (
     EXPORT_HOLDER,
@@ -253,7 +254,7 @@ class Deleted:
 
 def ending(volume_name: str, attachment_id: int) -> str:
     """What ends an attachment, whoever has it."""
-    return f"`curve volume detach {volume_name} --attachment {attachment_id}`"
+    return command_text("`curve volume detach {} --attachment {}`", volume_name, attachment_id)
 
 
 def freeing(volume: Volume, attachment: Attachment | None = None) -> str:
@@ -267,24 +268,35 @@ def freeing(volume: Volume, attachment: Attachment | None = None) -> str:
             f"Kubernetes has forgotten it, use {unpublishing(volume.name)}"
         )
     if node_id:
-        return f"Unmount it on {node_id}, then run `curve volume detach {volume.name}` there"
+        return f"Unmount it on {node_id}, " + command_text(
+            "then run `curve volume detach {}` there", volume.name
+        )
     end = ending(volume.name, attachment.attachment_id)
     if attachment.holder.startswith(VHOST_USER_EXPORT_HOLDER):
         return (
-            f"Stop its guest and run `curve volume unexport {volume.name}` on that host, or, if "
-            f"the host is gone, use {end}"
+            command_text(
+                "Stop its guest and run `curve volume unexport {}` on that host, or, if the "
+                "host is gone, ",
+                volume.name,
+            )
+            + f"use {end}"
         )
     if attachment.holder.startswith((EXPORT_HOLDER, NVME_EXPORT_HOLDER)):
         return (
-            f"End the export with `curve volume unexport {volume.name}`, or, if its process is "
-            f"gone, with {end}"
+            command_text(
+                "End the export with `curve volume unexport {}`, or, if its process is gone, ",
+                volume.name,
+            )
+            + f"with {end}"
         )
     return f"End that process; if it is gone already, use {end}"
 
 
 def unpublishing(volume_name: str, node_id: str = "") -> str:
     """What takes a volume away from a node that Kubernetes has forgotten, or from all."""
-    return f"`curve volume unpublish {volume_name}{f' --node {node_id}' if node_id else ''}`"
+    if not node_id:
+        return command_text("`curve volume unpublish {}`", volume_name)
+    return command_text("`curve volume unpublish {} --node {}`", volume_name, node_id)
 
 
 def check_intact(volume: Volume) -> None:
@@ -293,7 +305,7 @@ def check_intact(volume: Volume) -> None:
         raise RefusedError(
             Reason.CONFLICT,
             f"Snapshot '{volume.name}' is damaged: a forced reconfiguration lost a part of it.",
-            f"Use another snapshot, and run `curve snapshot delete {volume.name}`.",
+            command_text("Use another snapshot, and run `curve snapshot delete {}`.", volume.name),
         )
 
 
@@ -304,7 +316,9 @@ def check_not_standby(volume: Volume, participle: str) -> None:
             Reason.CONFLICT,
             f"Volume '{volume.name}' is a standby of mirror '{name}', so it cannot be "
             f"{participle}.",
-            f"Use a clone (`curve mirror drill {name}`), or promote or disable the mirror.",
+            command_text(
+                "Use a clone (`curve mirror drill {}`), or promote or disable the mirror.", name
+            ),
         )
 
 
@@ -316,7 +330,9 @@ def check_mode(volume: Volume, mode: AttachMode) -> None:
         raise RefusedError(
             Reason.INVALID,
             f"'{volume.name}' is a snapshot, so it can only be read.",
-            f"Use it read-only, or write to a clone: curve volume clone {volume.name} NAME",
+            command_text(
+                "Use it read-only, or write to a clone: curve volume clone {} NAME", volume.name
+            ),
         )
 
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Self
 
 from curve_py.access.key import Role
+from curve_py.command_text import command_text
 from curve_py.sizes import is_exact_size
 from metaserver.domain import fates, mirrors
 from metaserver.domain.command import QUIET, Command, handles
@@ -68,7 +69,9 @@ def check_attach(state: MetaState, key: KeyRecord, command: AttachVolume) -> Non
     volume = state.find_volume(command.name, command.volume_id)
     if volume is None or _may_attach(state, key, volume, command):
         return
-    publish = f"Publish it in that mode: curve volume publish NAME --node {key.subject}"
+    publish = command_text(
+        "Publish it in that mode: curve volume publish NAME --node {}", key.subject
+    )
     forbid(key, f"attach this volume {command.mode}", publish if command.node_id else ANOTHER_KEY)
 
 

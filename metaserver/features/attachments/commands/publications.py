@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from curve_py.access.key import Role
+from curve_py.command_text import command_text
 from curve_py.types import NODE_CHARACTERS_MAX
 from metaserver.domain import fates
 from metaserver.domain.command import Command, handles
@@ -211,7 +212,7 @@ def add_publication(state: MetaState, command: PublishVolume) -> Published:
         raise RefusedError(
             Reason.CONFLICT,
             f"Volume '{volume.name}' is a share, so only its share server attaches it.",
-            f"Use the CSI id that `curve share show {volume.name}` prints.",
+            command_text("Use the CSI id that `curve share show {}` prints.", volume.name),
         )
     single_node = command.single_node or command.mode is AttachMode.EXCLUSIVE
     known = volume.publication(command.node_id)

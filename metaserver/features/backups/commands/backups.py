@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
+from curve_py.command_text import command_text
 from metaserver.domain import fates, schedules, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, schedule_text
@@ -50,7 +51,9 @@ def create_backup(state: MetaState, command: CreateBackup) -> TransferChanged:
                 raise RefusedError(
                     Reason.CONFLICT,
                     f"Task {known.transfer_id} backs up '{snapshot.name}' with other encryption.",
-                    f"Give the same key, or run `curve task cancel {known.transfer_id}` first.",
+                    command_text(
+                        "Give the same key, or run `curve task cancel {}` first.", known.transfer_id
+                    ),
                 )
             remote = replace(command.remote, keep=known.remote.keep)
             wanted = replace(known, remote=remote, full=command.full)

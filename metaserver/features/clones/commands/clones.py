@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from curve_py.command_text import command_text
 from curve_py.types import CHUNK_BYTES
 from metaserver.domain import fates, mirrors, quotas, schedules
 from metaserver.domain.command import QUIET, Command, handles
@@ -207,13 +208,15 @@ def rollback_volume(state: MetaState, command: RollbackVolume) -> Volume:
         raise RefusedError(
             Reason.CONFLICT,
             f"The volume of snapshot '{snapshot.name}' is in the trash.",
-            f"Restore it first: curve trash restore --id {volume.volume_id}",
+            command_text("Restore it first: curve trash restore --id {}", volume.volume_id),
         )
     if volume is None:
         raise RefusedError(
             Reason.CONFLICT,
             f"The volume of snapshot '{snapshot.name}' was deleted.",
-            f"Create a volume from the snapshot: curve volume clone {snapshot.name} NAME",
+            command_text(
+                "Create a volume from the snapshot: curve volume clone {} NAME", snapshot.name
+            ),
         )
     check_not_standby(volume, "rolled back")
     check_unused(state, volume, "rolled back")
@@ -279,7 +282,10 @@ def _check_directories(volume: Volume, share: Share, snapshot: Volume) -> None:
             Reason.CONFLICT,
             f"Claims were added to share '{volume.name}' or removed from it since snapshot "
             f"'{snapshot.name}', so their directories would not match its files.",
-            f"Copy the files that you need from a clone: curve volume clone {snapshot.name} NAME",
+            command_text(
+                "Copy the files that you need from a clone: curve volume clone {} NAME",
+                snapshot.name,
+            ),
         )
 
 

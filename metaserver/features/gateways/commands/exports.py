@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
+from curve_py.command_text import command_text
 from curve_py.nvme import HOSTS_MAX
 from metaserver.domain import fates
 from metaserver.domain.command import Command, handles
@@ -61,8 +62,11 @@ def create_export(state: MetaState, command: CreateExport) -> Done:
         raise RefusedError(
             Reason.EXISTS,
             f"Volume '{volume.name}' is exported already, with other options.",
-            "Change the export with `curve gateway allow`, `disallow` or `move`, or end it with "
-            f"`curve gateway unexport {volume.name}`.",
+            command_text(
+                "Change the export with `curve gateway allow`, `disallow` or `move`, or end it "
+                "with `curve gateway unexport {}`.",
+                volume.name,
+            ),
         )
     _check_unused(state, volume)
     if command.gateways:
@@ -110,15 +114,17 @@ def update_export(state: MetaState, command: UpdateExport) -> Done:
         raise RefusedError(
             Reason.CONFLICT,
             f"The export of '{volume.name}' admits any host, so it cannot refuse a single one.",
-            "Allow the other hosts by name, then run `curve gateway disallow "
-            f"{volume.name} --any-host`.",
+            command_text(
+                "Allow the other hosts by name, then run `curve gateway disallow {} --any-host`.",
+                volume.name,
+            ),
         )
     gone = set(command.disallow)
     if unknown := gone - {host.nqn for host in export.hosts}:
         raise RefusedError(
             Reason.NOT_FOUND,
             f"{min(unknown)} is not a host of the export of '{volume.name}'.",
-            f"See: curve gateway show {volume.name}",
+            command_text("See: curve gateway show {}", volume.name),
         )
     allow = _with_omitted(export, command.allow) if command.keeps_omitted else command.allow
     hosts = _checked(host for host in (*export.hosts, *allow) if host.nqn not in gone)
@@ -234,7 +240,7 @@ def _check_unused(state: MetaState, volume: Volume) -> None:
         raise RefusedError(
             Reason.CONFLICT,
             f"Volume '{volume.name}' is a share, so only its share server attaches it.",
-            f"Mount it over NFS. See: curve share show {volume.name}",
+            command_text("Mount it over NFS. See: curve share show {}", volume.name),
         )
     if volume.attachments or volume.publications:
         first = next(iter(volume.attachments), None)

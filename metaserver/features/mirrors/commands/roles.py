@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import NoReturn
 
+from curve_py.command_text import command_text
 from curve_py.durations import format_duration
 from curve_py.types import MIRROR_EVERY_SECONDS_DEFAULT, MIRROR_VOLUMES_MAX, MIRRORS_MAX
 from metaserver.domain import fates, mirrors, schedules, transfers
@@ -43,7 +44,7 @@ def _names(state: MetaState, volumes: tuple[NamedVolume, ...]) -> str:
 
 
 def refuse(mirror: Mirror, why: str, remedy: str = "") -> NoReturn:
-    remedy = remedy or f"See: curve mirror show {mirror.name}"
+    remedy = remedy or command_text("See: curve mirror show {}", mirror.name)
     raise RefusedError(Reason.CONFLICT, f"Mirror '{mirror.name}' {why}.", remedy)
 
 
@@ -141,7 +142,9 @@ def _new_mirror(state: MetaState, command: CreateMirror, schedule: Schedule) -> 
 
 def _check_same(state: MetaState, known: Mirror, command: CreateMirror) -> None:
     remote = state.transfers.open[known.transfer_id].remote
-    another = f"Choose another name, or run `curve mirror disable {known.name}` first."
+    another = command_text(
+        "Choose another name, or run `curve mirror disable {}` first.", known.name
+    )
     if known.role is MirrorRole.ENDING:
         refuse(known, "is being disabled")
     if remote.place != command.remote.place and not command.moves:
@@ -162,7 +165,9 @@ def _joining(state: MetaState, command: CreateMirror) -> list[Volume]:
             raise RefusedError(
                 Reason.CONFLICT,
                 f"Volume '{volume.name}' is moving to {move.remote.url}, so it cannot be mirrored.",
-                f"Wait for that with `curve task wait {number}`, or cancel the task.",
+                command_text(
+                    "Wait for that with `curve task wait {}`, or cancel the task.", number
+                ),
             )
         if volume.mirror is None:
             joining[volume.volume_id] = volume
@@ -437,7 +442,9 @@ def _take_out(state: MetaState, mirror: Mirror, named: tuple[NamedVolume, ...]) 
     for volume in volumes:
         if volume.mirror is None or volume.mirror.name != mirror.name:
             message = f"Volume '{volume.name}' is not in mirror '{mirror.name}'."
-            raise RefusedError(Reason.NOT_FOUND, message, f"See: curve mirror show {mirror.name}")
+            raise RefusedError(
+                Reason.NOT_FOUND, message, command_text("See: curve mirror show {}", mirror.name)
+            )
     for volume in volumes:
         members.free(state, volume, stays=False)
         if mirrors.follows_members(state):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from curve_py.command_text import command_text
 from curve_py.durations import format_duration
 from metaserver.domain import fates, policies, schedules
 from metaserver.domain.command import QUIET, Command, handles
@@ -135,10 +136,12 @@ def run_policy(state: MetaState, command: RunPolicy) -> Done:
         raise RefusedError(
             Reason.CONFLICT,
             f"Policy '{policy.name}' is paused, because its key '{policy.owner.key}' was revoked.",
-            f"An admin can resume it with `curve backup adopt --key {policy.owner.key}`.",
+            command_text(
+                "An admin can resume it with `curve backup adopt --key {}`.", policy.owner.key
+            ),
         )
     if policy.paused:
-        remedy = f"Resume it with `curve policy resume {policy.name}`."
+        remedy = command_text("Resume it with `curve policy resume {}`.", policy.name)
         raise RefusedError(Reason.CONFLICT, f"Policy '{policy.name}' is paused.", remedy)
     return _store(state, policy, _begun(state, policy.runs, command.at_ms))
 

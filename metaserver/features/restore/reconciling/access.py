@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Set
 from dataclasses import replace
 
+from curve_py.command_text import command_text
 from metaserver.domain.key_scope import has_lost_pool
 from metaserver.domain.limits import TRASH_SECONDS_MAX
 from metaserver.domain.reach import reached_copysets
@@ -99,7 +100,7 @@ def restart_exports(state: MetaState) -> Iterator[Difference]:
             "export_restored",
             volume.name,
             f"The export of '{volume.name}' admits the hosts that it is last known to have had.",
-            f"Check them with `curve gateway show {volume.name}`.",
+            command_text("Check them with `curve gateway show {}`.", volume.name),
         )
 
 
@@ -112,7 +113,7 @@ def restart_shares(state: MetaState, numbers: Numbers) -> Iterator[Difference]:
             name,
             f"Share '{name}' has its last known networks and clients, and the backup's claims. The "
             "files of other claims stay.",
-            f"Check them with `curve share show {name}`.",
+            command_text("Check them with `curve share show {}`.", name),
         )
 
 

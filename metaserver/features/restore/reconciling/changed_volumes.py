@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Set
 from dataclasses import replace
 
+from curve_py.command_text import command_text
 from curve_py.sizes import format_size
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.snapshot_index import By
@@ -101,7 +102,7 @@ class ChangedVolumes:
                 "snapshot_damaged",
                 snapshot.name,
                 f"{len(lacking)} copysets lack their part of snapshot '{snapshot.name}'.",
-                f"Run `curve snapshot delete {snapshot.name}`.",
+                command_text("Run `curve snapshot delete {}`.", snapshot.name),
             )
 
     def _check_heads(self, volume: Volume) -> Iterator[Difference]:
@@ -137,7 +138,9 @@ class ChangedVolumes:
                 volume.name,
                 f"Volume '{volume.name}' has data beyond {format_size(volume.size_bytes)}, so it "
                 f"has {format_size(size_bytes)} now.",
-                f"If it was larger, run `curve volume resize {volume.name} SIZE` first.",
+                command_text(
+                    "If it was larger, run `curve volume resize {} SIZE` first.", volume.name
+                ),
             )
         elif covering > size_bytes and not volume.hidden:
             yield Difference(
@@ -145,7 +148,9 @@ class ChangedVolumes:
                 volume.name,
                 f"Volume '{volume.name}' has {format_size(size_bytes)}. If it was resized, it may "
                 f"have data up to {format_size(covering)}, which reads and backups now leave out.",
-                f"If it was larger, run `curve volume resize {volume.name} SIZE` first.",
+                command_text(
+                    "If it was larger, run `curve volume resize {} SIZE` first.", volume.name
+                ),
             )
 
     def _correct(self, volume: Volume) -> None:

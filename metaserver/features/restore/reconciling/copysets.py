@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from curve_py.command_text import command_text
 from curve_py.types import copyset_text, uuid_text
 from metaserver.domain.placement import count_domains
 from metaserver.domain.results import Reason, RefusedError
@@ -51,7 +52,10 @@ class CopysetReconciler:
                     uuid_text(store_id),
                     f"The chunkserver {uuid_text(store_id)} on {store.server} has not reported. It "
                     f"is a member of {held[store_id]} copysets.",
-                    f"Start it, or run `curve chunkserver remove {uuid_text(store_id)} --lost`.",
+                    command_text(
+                        "Start it, or run `curve chunkserver remove {} --lost`.",
+                        uuid_text(store_id),
+                    ),
                 )
 
     def _register_stores(self) -> Iterator[Difference]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict, replace
 
+from curve_py.command_text import command_text
 from curve_py.rules.placement import CHUNK_BYTES, region_of
 from curve_py.sizes import format_size
 from curve_py.types import SECTOR_BYTES
@@ -266,5 +267,5 @@ def _report(volume: Volume) -> Iterator[Difference]:
             "volume_recovered",
             name,
             f"A volume was {origin}. It is now '{name}', with {format_size(volume.size_bytes)}.",
-            f"If it was larger, run `curve volume resize {name} SIZE` first.",
+            command_text("If it was larger, run `curve volume resize {} SIZE` first.", name),
         )

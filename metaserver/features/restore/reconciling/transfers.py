@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from curve_py.command_text import command_text
 from curve_py.errors import ErrorKind
 from metaserver.domain import mirrors, transfers
 from metaserver.domain.schedules import delayed
@@ -53,7 +54,7 @@ def halt_mirrors(state: MetaState) -> Iterator[Difference]:
             "mirror_stopped",
             mirror.name,
             f"Mirror '{mirror.name}' has stopped, because its role may be out of date.",
-            f"See: curve mirror show {mirror.name}",
+            command_text("See: curve mirror show {}", mirror.name),
         )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from curve_py.command_text import command_text
 from curve_py.errors import ConflictError
 from metaserver.domain import fates, schedules, transfers
 from metaserver.domain.command import Command, handles
@@ -42,7 +43,7 @@ def update_schedules(state: MetaState, command: UpdateSchedules) -> Volume:
             raise RefusedError(
                 Reason.CONFLICT,
                 f"Policy '{given.policy}' has given volume '{volume.name}' that schedule.",
-                f"Change what it selects with `curve policy update {given.policy}`.",
+                command_text("Change what it selects with `curve policy update {}`.", given.policy),
             )
     for name in command.remove:
         if name not in names:
@@ -66,7 +67,9 @@ def _check_room_of_policies(state: MetaState, volume: Volume, put: tuple[Schedul
     taken = (state.volumes[i] for i in state.snapshots.find(By.VOLUME_ID, volume.volume_id))
     takers = {facts_of(each).schedule for each in taken}
     staying = [each for each in put if not each.policy or each.name in takers]
-    remedy = f"Those of policies count too. See: curve snapshot schedules {volume.name}"
+    remedy = command_text(
+        "Those of policies count too. See: curve snapshot schedules {}", volume.name
+    )
     refuse_invalid(schedules.excess(staying), remedy)
 
 

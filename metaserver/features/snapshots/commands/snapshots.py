@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
+from curve_py.command_text import command_text
 from curve_py.types import POLICY_MARK
 from metaserver.domain import fates, mirrors, policies, pool_moves, schedules, transfers
 from metaserver.domain.command import QUIET, Command, handles
@@ -108,13 +109,15 @@ def _check_name_free(state: MetaState, name: str) -> None:
         raise RefusedError(
             Reason.EXISTS,
             f"There is a snapshot '{name}' already.",
-            f"Choose another name, or run `curve snapshot delete {name}` first.",
+            command_text("Choose another name, or run `curve snapshot delete {}` first.", name),
         )
 
 
 def _check_room(state: MetaState, volume: Volume, *, is_users: bool) -> None:
     depth = state.lineage.depth(volume.volume_id)
-    flatten = f", or run `curve volume flatten {volume.name}`" if volume.source_id else ""
+    flatten = (
+        command_text(", or run `curve volume flatten {}`", volume.name) if volume.source_id else ""
+    )
     is_long = is_users and depth >= CHAIN_SNAPSHOTS_MAX
     if is_long and chain_of(state, volume).snapshots >= CHAIN_SNAPSHOTS_MAX:
         raise RefusedError(
@@ -345,7 +348,9 @@ def delete_snapshot(state: MetaState, command: DeleteSnapshot) -> Deleted:
             raise RefusedError(
                 Reason.CONFLICT,
                 f"The move of '{transfer.name}' needs snapshot '{snapshot.name}' at present.",
-                f"Try again later, or run `curve task cancel {transfer.transfer_id}`.",
+                command_text(
+                    "Try again later, or run `curve task cancel {}`.", transfer.transfer_id
+                ),
             )
         if transfer.base_id and state.lineage.child_count(transfer.base_id):
             raise RefusedError(
@@ -368,12 +373,14 @@ def _user_of(state: MetaState, snapshot: Volume) -> tuple[str, str] | None:
     """How the snapshot is in use and how to end that, or None. Copiers and mirrors do not count."""
     for transfer in state.transfers.of(snapshot.volume_id):
         if transfer.is_active or transfer.base_id or transfer.move:
-            remedy = f"Wait for it, or run `curve task cancel {transfer.transfer_id}`"
+            remedy = command_text(
+                "Wait for it, or run `curve task cancel {}`", transfer.transfer_id
+            )
             return f"being read by {transfer.holder}", remedy
     if snapshot.publications:
         return f"published to node {snapshot.publications[0].node_id}", freeing(snapshot)
     if snapshot.volume_id in state.exports:
-        remedy = f"End the export with `curve gateway unexport {snapshot.name}`"
+        remedy = command_text("End the export with `curve gateway unexport {}`", snapshot.name)
         return "exported on NVMe/TCP gateways", remedy
     for attachment in snapshot.attachments:
         if attachment.holder != COPY_HOLDER and not mirrors.is_worker(attachment.holder):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import asdict, dataclass, replace
 
+from curve_py.command_text import command_text
 from curve_py.qos import QosLimits
 from curve_py.sizes import format_size, is_exact_size
 from curve_py.types import SECTOR_BYTES
@@ -77,7 +78,9 @@ def create_volume(state: MetaState, command: CreateVolume) -> Volume:
         raise RefusedError(
             Reason.NOT_FOUND,
             f"There is no pool '{command.pool_name}'.",
-            f"Make it once there are chunkservers: curve pool create {command.pool_name}",
+            command_text(
+                "Make it once there are chunkservers: curve pool create {}", command.pool_name
+            ),
         )
     quotas.check_fits(state, pool, command.size_bytes)
     volume_id = _take_volume_id(state, pool.pool_id)
@@ -266,8 +269,12 @@ def _check_not_mirrored(volume: Volume) -> None:
         raise RefusedError(
             Reason.CONFLICT,
             f"Volume '{volume.name}' is in mirror '{volume.mirror.name}'.",
-            f"Take it out with `curve mirror disable {volume.mirror.name} --volume {volume.name}`; "
-            "--force deletes it all the same.",
+            command_text(
+                "Take it out with `curve mirror disable {} --volume {}`; --force deletes it all "
+                "the same.",
+                volume.mirror.name,
+                volume.name,
+            ),
         )
 
 

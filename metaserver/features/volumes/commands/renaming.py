@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import NoReturn
 
+from curve_py.command_text import command_text
 from metaserver.domain import fates, mirrors
 from metaserver.domain.command import Command, handles
 from metaserver.domain.fencing import without_attachments
@@ -43,7 +44,7 @@ def rename_volume(state: MetaState, command: RenameVolume) -> Volume:
         return volume
     is_own_name = volume.mirror and "" != command.new_name == volume.mirror.wanted_name
     if not (is_own_name or CSI_VOLUME_LABELS.isdisjoint(dict(volume.labels))):
-        remedy = f"Clone it instead: curve volume clone {volume.name} NAME"
+        remedy = command_text("Clone it instead: curve volume clone {} NAME", volume.name)
         _refuse(volume, "managed by Kubernetes, which knows it by its name", remedy)
     check_new_name(state, volume, command.new_name)
     if share := state.shares.get(volume.volume_id):

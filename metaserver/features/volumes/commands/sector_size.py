@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from curve_py.command_text import command_text
 from curve_py.sizes import is_exact_size, round_to_sectors
 from curve_py.types import ENCRYPTED_LABEL
 from metaserver.domain import fates
@@ -46,7 +47,9 @@ def set_sector_size(state: MetaState, command: SetSectorSize) -> Volume:
     if volume.attachments or volume.publications:
         _refuse(volume, "in use", f"{freeing(volume, next(iter(volume.attachments), None))}.")
     if is_exact_size(volume.size_bytes):
-        grow = f"curve volume resize {volume.name} {round_to_sectors(volume.size_bytes)}"
+        grow = command_text(
+            "curve volume resize {} {}", volume.name, round_to_sectors(volume.size_bytes)
+        )
         _refuse(volume, "not a multiple of 4096 bytes long", f"Grow it first: {grow}")
     state.postpone_if_busy(volume)
     volume = replace(volume, sector_bytes=command.sector_bytes, version=state.next_version())
