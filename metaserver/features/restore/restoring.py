@@ -125,10 +125,12 @@ class MetadataRestore:
             obstacle: CurveError
             was_empty_allowed = clock.monotonic() >= empty_after
             try:
-                state, origin, survey = await self._source(order, numbers, was_empty_allowed)
+                state, log_version, origin, survey = await self._source(
+                    order, numbers, was_empty_allowed
+                )
                 await self._check_keyring(survey)
                 differences = await asyncio.to_thread(
-                    reconcile, state, survey, numbers, order.stated
+                    reconcile, state, survey, numbers, order.stated, log_version
                 )
                 _check(order, differences)
                 if fenced is None:
@@ -154,18 +156,21 @@ class MetadataRestore:
 
     async def _source(
         self, order: RestoreOrder, numbers: Numbers, may_be_empty: bool
-    ) -> tuple[MetaState, list[Difference], Survey]:
-        """The state to start from, the report's lines about it, and the matching survey."""
+    ) -> tuple[MetaState, int, list[Difference], Survey]:
+        """The state to start from, the version of the log at which that was written, the report's
+        lines about it, and the matching survey.
+        """
         if order.backup:
             state = await asyncio.to_thread(self._copies.open_backup, order.backup)
-            survey = await self._settled_survey(state)
-            return state, await self._copies.revise_keys(state, survey, numbers.at_ms), survey
+            log_version, survey = state.log_version, await self._settled_survey(state)
+            origin = await self._copies.revise_keys(state, survey, numbers.at_ms)
+            return state, log_version, origin, survey
         state, origin, asked = await self._copies.newest(numbers.at_ms, may_be_empty=may_be_empty)
         forget_guesses(state, [*order.stated.stripes, *order.stated.placements])
         survey = await self._settled_survey(state)
         if not survey.stores or survey.stores.keys() - asked:
             raise UnreachableError("Not every chunkserver has shown its copy of the metadata.")
-        return state, origin, survey
+        return state, state.log_version, origin, survey
 
     async def _check_keyring(self, survey: Survey) -> None:
         """The security mode is in the keyring and not in the log, so an old file would undo it."""

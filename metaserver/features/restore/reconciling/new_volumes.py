@@ -15,7 +15,6 @@ from curve_py.sizes import format_size
 from curve_py.types import SECTOR_BYTES
 from metaserver.domain.data_loss import inherited_loss
 from metaserver.domain.labels import labels_of_copy
-from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.reach import copyset_count, reached_copysets, region_count
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.serials import is_hidden_serial
@@ -48,11 +47,13 @@ class NewVolumes:
         stated: Stated,
         at_ms: int,
         left: Sequence[Volume],
-        backup_version: int,
+        telling_after: int | None,
     ) -> None:
-        """`left` has the places that moved volumes had, and where their clones still are."""
+        """`left` has the places that moved volumes had, and where their clones still are.
+        Serials above `telling_after` show whether a snapshot is hidden; with None, no serial does.
+        """
         self._state, self._survey, self._stated, self._at_ms = state, survey, stated, at_ms
-        self._backup_version = backup_version
+        self._telling_after = telling_after
         self._known = dict(state.volumes)
         self._layouts: dict[int, dict[Layout, None]] = {i: {} for i in state.pools}
         for volume in (*self._known.values(), *left):
@@ -208,7 +209,7 @@ class NewVolumes:
 
     def _is_hidden(self, layer: SeenLayer) -> bool:
         """The leader discards a hidden snapshot, so a doubtful one is taken for a user's."""
-        is_telling = self._state.log_version >= LOG_0_7 and layer.serial > self._backup_version
+        is_telling = self._telling_after is not None and layer.serial > self._telling_after
         return layer.loading or (
             layer.is_snapshot and is_telling and is_hidden_serial(layer.serial)
         )

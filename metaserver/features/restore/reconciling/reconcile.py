@@ -20,6 +20,7 @@ from operator import or_
 
 from curve_py.features import STORE_FORMATS
 from curve_py.types import copyset_text
+from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.survey import Survey
@@ -47,12 +48,13 @@ from metaserver.features.restore.records import Difference
 
 
 def reconcile(
-    state: MetaState, survey: Survey, numbers: Numbers, stated: Stated
+    state: MetaState, survey: Survey, numbers: Numbers, stated: Stated, backup_log_version: int
 ) -> list[Difference]:
     """Changes `state`, the backup, in place. Raises RefusedError, after which it is useless.
 
     The result is valid only if every fence in the survey is `numbers.fence`. With an earlier
-    survey, it is a preview.
+    survey, it is a preview. `backup_log_version` is the backup's own, whereas `state` may have got
+    a later one from the stores' copy.
     """
     if state.chunkservers and not state.chunkservers.keys() & survey.stores.keys():
         raise RefusedError(
@@ -76,9 +78,11 @@ def reconcile(
     differences = list(copysets.run())
     moved = MovedVolumes(state, survey, copysets.unread, numbers.at_ms)
     changed = ChangedVolumes(state, survey, copysets.unread, backup_version)
+    # Serials from before version 14 say nothing, and an older backup cannot tell which those are.
+    telling_after = backup_version if backup_log_version >= LOG_0_7 else None
     differences += [
         *moved.run(),
-        *NewVolumes(state, survey, stated, numbers.at_ms, moved.left, backup_version).run(),
+        *NewVolumes(state, survey, stated, numbers.at_ms, moved.left, telling_after).run(),
         *changed.run(),
         *reconcile_transfers(state, survey, numbers),
         *halt_mirrors(state),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from types import SimpleNamespace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -18,6 +18,7 @@ from metaserver.domain.codec import encode_command
 from metaserver.domain.log_version import LOG_0_4, LOG_0_6, LOG_0_7
 from metaserver.domain.ports import CopysetOutcome, UnreachableError
 from metaserver.domain.results import Refusal, RefusedError
+from metaserver.domain.serials import is_hidden_serial
 from metaserver.domain.state import MetaState
 from metaserver.domain.state_file import Capture, restore
 from metaserver.domain.survey import (
@@ -48,10 +49,12 @@ from metaserver.features.replicas.lost_layers import LostLayers
 from metaserver.features.replicas.records import MoveStep
 from metaserver.features.restore import surveyor
 from metaserver.features.restore.commands import commands_of, possibly_undone
+from metaserver.features.restore.reconciling.keys import take_later_keys
 from metaserver.features.restore.reconciling.layouts import Stated
 from metaserver.features.restore.reconciling.numbers import Numbers
 from metaserver.features.restore.reconciling.reconcile import reconcile
 from metaserver.features.restore.records import Difference, Restoration
+from metaserver.features.restore.restoring import MetadataRestore
 from metaserver.features.shares.records import Share, ShareDirectory
 from metaserver.features.snapshots.commands.image_copies import COPY_PLACEMENTS
 from metaserver.features.snapshots.commands.snapshots import (
@@ -140,8 +143,7 @@ class Scene:
         ids = (*self.contents[copyset_id].deleted, (volume_id, volume_id))
         self.contents[copyset_id] = replace(self.contents[copyset_id], deleted=ids)
 
-    def restored(self, at_ms=NOW_MS, **stated):
-        """The state as the log delivers it, and the kinds of the differences."""
+    def survey(self):
         stores = {}
         for store in self.up:
             replicas = {
@@ -150,9 +152,14 @@ class Scene:
                 if store in voters
             }
             stores[store] = SeenStore(self.backup.chunkservers[store], replicas, 0, self.features)
-        survey = Survey(stores, {i: replace(each) for i, each in self.contents.items()})
+        return Survey(stores, {i: replace(each) for i, each in self.contents.items()})
+
+    def restored(self, at_ms=NOW_MS, **stated):
+        """The state as the log delivers it, and the kinds of the differences."""
         state, seeded = restore([dump(self.backup)]), MetaState()
-        differences = reconcile(state, survey, Numbers(at_ms), Stated(**stated))
+        differences = reconcile(
+            state, self.survey(), Numbers(at_ms), Stated(**stated), state.log_version
+        )
         for command in commands_of(state):
             machine.apply(seeded, encode_command(command))
         assert dump(seeded) == dump(state)
@@ -176,7 +183,9 @@ def test_stores_of_two_clusters_with_one_id_are_not_mixed(scene):
         for store in (A, D)
     }
     with pytest.raises(RefusedError, match="two clusters with one id"):
-        reconcile(scene.backup, Survey(stores, {FIRST: Contents()}), Numbers(NOW_MS), Stated())
+        reconcile(
+            scene.backup, Survey(stores, {FIRST: Contents()}), Numbers(NOW_MS), Stated(), LOG_0_7
+        )
 
 
 def test_a_forgotten_store_registers_only_if_its_copyset_needs_it(scene):
@@ -540,6 +549,32 @@ def test_a_later_hidden_snapshot_stays_hidden_if_its_serial_proves_it(scene, ver
         is_proved,
         not is_proved,
     )
+
+
+async def test_an_upgrade_after_the_backup_proves_nothing_about_a_serial(scene):
+    scene.backup.raise_log_version(LOG_0_6)
+    scene.backup.counters.version = 62
+    later = restore([dump(scene.backup)])
+    (number,) = machine.execute(
+        later, BeginSnapshots(7, 1, (NewSnapshot("a", 0, "s"),))
+    ).snapshot_ids
+    serial = facts_of(later.volumes[number]).serial
+    assert is_hidden_serial(serial)
+    for region in (0, 1):
+        scene.cut(home(PLACE, region), number, serial)
+    later.raise_log_version(LOG_0_7)
+
+    async def revise_keys(backup, _survey, at_ms):
+        take_later_keys(backup, later, at_ms)
+        return []
+
+    copies = SimpleNamespace(open_backup=lambda data: restore([data]), revise_keys=revise_keys)
+    security = SimpleNamespace(is_ahead=AsyncMock(return_value=False))
+    restoring = MetadataRestore(Mock(), Mock(), copies, security, Mock())
+    restoring._settled_survey = AsyncMock(return_value=scene.survey())
+    order = Mock(backup=dump(scene.backup), stated=Stated(), wait_seconds=0, dry_run=True)
+    state, _ = await restoring._reconciled(order, Numbers(NOW_MS))
+    assert (state.log_version, state.volumes[number].is_listed_snapshot) == (LOG_0_7, True)
 
 
 @pytest.mark.parametrize("version", [LOG_0_6, LOG_0_7])
