@@ -22,6 +22,7 @@ from metaserver.domain.state import MetaState
 from metaserver.features.attachments.commands.attaching import DetachVolume
 from metaserver.features.attachments.commands.publications import UnpublishVolume
 from metaserver.features.gateways.commands.exports import DeleteExport
+from metaserver.features.pool_moves.commands import AbandonPoolMove
 from metaserver.features.volumes.commands.data_loss import MarkDataLoss
 from metaserver.features.volumes.commands.labelling import LabelVolume
 from metaserver.features.volumes.records import Volume
@@ -109,7 +110,8 @@ async def mark_losses(
     """Marks all that may lose data in these copysets. Call it before the loss. Raises CurveError.
 
     `with_whole_snapshots` are those of them in which a finished snapshot loses nothing unnoticed.
-    A further pass finds the snapshots and clones that were created before their source was marked.
+    A further pass finds the snapshots and clones that were created before their source was marked,
+    and a volume whose move has switched before it could be cancelled.
     """
     at_ms, spoiling = clock.now_ms(), set(copyset_ids).difference(with_whole_snapshots)
     seen: set[int] = set()
@@ -122,6 +124,7 @@ async def mark_losses(
         if not records:
             return
         seen.update(each.volume_id for each in records)
+        await _cancel_moves(replicator, records, at_ms)
         for first in range(0, len(records), _MARKS_AT_ONCE):
             await _mark(replicator, records[first : first + _MARKS_AT_ONCE], at_ms)
 
@@ -144,6 +147,19 @@ async def _losing(
         if record := state.volumes.get(layer_id):
             found[layer_id] = record
     return list(found.values())
+
+
+async def _cancel_moves(replicator: Replicator, records: Sequence[Volume], at_ms: int) -> None:
+    """A move whose copy may lose writes would put that copy in the place of a whole volume."""
+    ids = {each.snapshot.volume_id if each.snapshot else each.volume_id for each in records}
+    cause = "Its copy may have lost writes, because replicas of the new pool were given up."
+    remedy = "The volume stays in its pool. Move it again."
+    commands = [
+        AbandonPoolMove(at_ms, each.transfer_id, cause, remedy)
+        for each in replicator.state.transfers.moves.values()
+        if each.move and each.move.target_id in ids
+    ]
+    await submit_all(replicator, commands)
 
 
 async def _mark(replicator: Replicator, records: Sequence[Volume], at_ms: int) -> None:

@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 from harness.commands.core import pool_command
 from harness.commands.snapshots import World
 
 from curve_py.access.key import Role
-from metaserver.domain.log_version import LOG_0_6
+from metaserver.domain.log_version import LOG_0_6, LOG_0_7
 from metaserver.domain.results import Refusal
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.attachments.commands.attaching import ConfirmFenced
 from metaserver.features.attachments.records import AttachMode, Publication
 from metaserver.features.mirrors.commands.roles import CreateMirror, NamedVolume
 from metaserver.features.pool_moves import commands as c
+from metaserver.features.replicas.consent import mark_losses
 from metaserver.features.snapshots.commands.snapshots import BeginSnapshots, NewSnapshot
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.transfers.commands import CancelTransfer
@@ -49,6 +51,26 @@ def switch(world):
     world.run(ConfirmFenced(task.volume_id, world.get("db").fence_seq))
     world.run(c.ReportCopy(task.transfer_id, worker.attachment_id, take_hidden(world), 2**50, 1))
     assert world.run(c.SwitchPool(task.transfer_id)).changed
+
+
+@pytest.mark.parametrize("version", [LOG_0_6, LOG_0_7])
+@pytest.mark.parametrize("pool", ["fast", "default"])
+async def test_a_loss_in_the_new_pool_cancels_the_move(world, version, pool):
+    async def submit(command, _reason):
+        return world.run(command)
+
+    world.state.raise_log_version(version)
+    task = world.state.transfers.moves[move(world).volume_id]
+    for volume_id in (task.volume_id, task.move.target_id):
+        world.attach(world.state.volumes[volume_id].name)
+        world.run(ConfirmFenced(volume_id, world.state.volumes[volume_id].fence_seq))
+    pool_id = world.state.pool_of_name(pool).pool_id
+    losing = [each for each in world.state.copysets if each >> 32 == pool_id]
+    await mark_losses(SimpleNamespace(state=world.state, submit=submit), losing)
+    keeps_moving = pool == "default"  # The volume has the mark then, and takes it along.
+    assert (task.volume_id in world.state.transfers.moves) == keeps_moving
+    assert (task.move.target_id in world.state.volumes) == keeps_moving
+    assert bool(world.get("db").loss_mark) == keeps_moving
 
 
 def test_a_mirror_takes_no_volume_that_is_moving(world):
