@@ -51,6 +51,8 @@ def directory_for(addresses: Sequence[str]) -> ClusterDirectory:
     with open(directory.lock_file, "a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         relocate(directory)
+        if not directory.secret_file.is_symlink():  # version 0.6.0 fails without a link to replace
+            directory.secret_file.symlink_to("no-key")
         write_durably(directory.place_file, place_record(directory))
         directory.save(
             Description(

@@ -82,10 +82,17 @@ def test_an_empty_variable_does_not_select_the_host(name, monkeypatch):
 
 def test_listed_metaservers_get_no_key_that_lies_around(tmp_path):
     directory = directory_for([HOST])
+    directory.secret_file.unlink()
     directory.secret_file.symlink_to(tmp_path / "a")  # as version 0.6.0 leaves it
     for place in ((None, [HOST]), (directory.path, None)):
         with pytest.raises(InvalidError, match="secret is needed"):
             resolve(*place, None)
+
+
+def test_a_new_directory_has_the_link_that_the_previous_release_reads_and_no_key():
+    link = directory_for([HOST]).secret_file
+    assert link.readlink()
+    assert not link.exists()
 
 
 def test_commands_that_share_a_directory_keep_their_keys():
