@@ -93,9 +93,8 @@ class ShareInfo:
         if ":" in host:
             host, protocol = f"[{host}]", "tcp6"
         options = f"vers=4.1,proto={protocol},port={self.port},hard,X-mount.mkdir"
-        return command_text(
-            "mount -t nfs -o {} {}:/{} /mnt/{}", options, host, self.name, self.name
-        )
+        source = f"{host}:/{self.name}"
+        return command_text("mount -t nfs -o {} {} /mnt/{}", options, source, self.name)
 
 
 @dataclass(frozen=True, slots=True)

@@ -159,7 +159,7 @@ async def test_findings(shell):
 def test_the_mount_command_of_an_ipv6_server():
     share = share_info(pb.Share(name="data", port=7, server_address="fd00::1"))
     assert "proto=tcp6,port=7," in share.mount_command
-    assert share.mount_command.endswith(" [fd00::1]:/data /mnt/data")
+    assert share.mount_command.endswith(" '[fd00::1]:/data' /mnt/data")
     assert replace(share, server_address="").mount_command == ""
 
 

@@ -80,7 +80,7 @@ def test_an_object_has_all_fields_of_its_record_with_their_states() -> None:
 def test_a_route_has_its_query_and_its_required_fields() -> None:
     table = rest.blocks()["rest/routes"]
     assert "| `name`, `size` |" in row(table, "`POST /volumes`")
-    assert "| `force`, `skip_trash`, `id` |" in row(table, "`DELETE /volumes/{name}`")
+    assert "| `force`, `skip_trash`, `trash_seconds`," in row(table, "`DELETE /volumes/{name}`")
     assert "`after`" not in row(table, "`GET /volumes`")
 
 
