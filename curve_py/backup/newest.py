@@ -57,6 +57,10 @@ def to_restore(repository: Repository, name: str, asker: Asker, tell: Tell) -> B
         )
     if others and others[-1].manifest.snapshot.taken_at_ms > newest.manifest.snapshot.taken_at_ms:
         tell(f"Another volume named '{name}' has a newer backup: {others[-1]}.")
+    elif not asker.is_of_cluster(newest.manifest):
+        own = newest.manifest.snapshot
+        if older := [each for each in others if not each.manifest.snapshot.is_of_same_volume(own)]:
+            tell(f"Another volume named '{name}' has an older backup: {older[-1]}.")
     return newest.backup
 
 

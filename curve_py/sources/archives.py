@@ -34,6 +34,7 @@ from curve_py.sources.source import Source
 MEMBERS_MAX = 1000
 _INDEX_BYTES_MAX = 64 << 20  # of headers, maps of holes and directories, which are kept in memory
 _MEASURED_BYTES_MAX = 64 << 20  # a compressed file that expands further counts as whole sectors
+_PADDING_BYTES_MAX = 2 << 20  # tar fills its last record, which rarely has more than 1 MiB
 SEARCHED_LAYERS = 3  # of compressions and archives in a file beside the disk
 UNPACK = {"tar": "tar -xf IMAGE", "zip": "unzip IMAGE"}
 _ZIP_METHODS = (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED)  # zipfile bounds the memory of no other
@@ -165,6 +166,7 @@ def _tar_members(archive: Source, name: str) -> tuple[dict[Member, TarMember], b
         # tarfile takes a damaged header for the end of the archive.
         if any(archive.read(tar.offset, min(512, archive.size_bytes - tar.offset))):
             raise tarfile.ReadError("the header of a member is invalid")
+        _check_no_second_archive(archive, tar.offset)
         has_end = tar.offset + tarfile.BLOCKSIZE <= archive.size_bytes
     members: dict[Member, TarMember] = {}
     for each in stored:
@@ -173,6 +175,15 @@ def _tar_members(archive: Source, name: str) -> tuple[dict[Member, TarMember], b
         pieces = partial(staging.windows_of, source, lambda done_bytes, size_bytes: None)
         members[Member(each.path, each.size_bytes, head, pieces)] = each
     return members, has_end
+
+
+def _check_no_second_archive(archive: Source, end: int) -> None:
+    """Joined archives have a header after the first one's padding. Raises tarfile.ReadError."""
+    rest = archive.read(end, min(_PADDING_BYTES_MAX, archive.size_bytes - end))
+    start = len(rest) - len(rest.lstrip(b"\0"))
+    with suppress(tarfile.HeaderError):
+        second = tarfile.TarInfo.frombuf(bytes(rest[start : start + 512]), "utf-8", "replace")
+        raise tarfile.ReadError(f"another archive with {shown(second.name)} follows its end")
 
 
 def _tar_member(info: tarfile.TarInfo) -> TarMember:

@@ -29,7 +29,7 @@ def run(
     with Cluster.connect(dir) as cluster:
         snapshot = cluster.snapshots().get(name)
         taken = time_text(snapshot.created_at_ms)
-        output.confirm(f"Replace the content of '{volume_name}' with that of {taken}?", yes=yes)
+        output.confirm(f"Replace the content of '{volume_name}' with {name} of {taken}?", yes=yes)
         Exports(ClusterDirectory(dir)).release(volume_name)
         with assuming(premise("snapshot", snapshot.name, id=snapshot.snapshot_id)):
             volume = cluster.snapshots().rollback(name)

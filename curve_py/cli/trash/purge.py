@@ -53,7 +53,12 @@ def run(
                 with assuming(told):
                     cluster.trash().purge(volume.volume_id)
             except NotFoundError:  # it expired or was restored meanwhile
-                continue
+                if everything or repeat.if_needed():
+                    continue
+                raise NotFoundError(
+                    f"'{volume.name}' has left the trash meanwhile. {len(purged)} were purged.",
+                    "See: curve trash list",
+                ) from None
             except ConflictError as error:
                 if len(chosen) > 1:
                     error.message += f" Of {what}, {len(purged)} were purged before that."

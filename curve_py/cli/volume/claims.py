@@ -13,8 +13,10 @@ from curve_py.types import CLAIM_LABEL
 def confirm_deletion(
     output: Output, cluster: Cluster, volume: VolumeInfo, *, skip_trash: bool, yes: bool
 ) -> Premise:
-    """Names the claim, also in a script. Returns what the deletion must assume, which includes that
-    a volume had no claim to ask about. Raises InvalidError if a user at a terminal declines.
+    """Asks unless an ordinary volume goes to the trash, and names a claim also in a script.
+
+    Returns what the deletion must assume, which includes the reasons for not asking. Raises
+    InvalidError if a user at a terminal declines.
     """
     name, claim = volume.name, volume.labels.get(CLAIM_LABEL, "")
     facts = {"id": volume.volume_id, "claim": claim}
@@ -23,11 +25,14 @@ def confirm_deletion(
             f"'{name}' holds the data of the Kubernetes claim {claim}. "
             "Kubernetes does not learn of this deletion, so delete the claim instead if it exists."
         )
-    if claim and output.asks(yes=yes):
+    if output.asks(yes=yes):
         seconds = 0
         if not skip_trash:
             pools = (each for each in cluster.pools() if each.name == volume.pool)
             facts["trash_seconds"] = seconds = next((each.trash_seconds for each in pools), 0)
-        fate = f"It stays in the trash for {format_duration(seconds)}." if seconds else ""
-        output.confirm(f"{fate or 'There is no way back.'} Delete '{name}' anyway?", yes=yes)
+        if not seconds:
+            output.confirm(f"Delete '{name}' for good?", yes=yes)
+        elif claim:
+            fate = f"It stays in the trash for {format_duration(seconds)}."
+            output.confirm(f"{fate} Delete '{name}' anyway?", yes=yes)
     return premise("volume", name, **facts)

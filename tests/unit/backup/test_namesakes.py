@@ -103,7 +103,9 @@ def test_a_new_cluster_restores_after_a_disaster_and_learns_whose_backup_it_is(
 ):
     new = Site(east.path, "new")
     new.catalog.restore_to_file("db", tmp_path / "raw")
-    assert new.told == ["Backup 'db@s2' is not of this cluster, but of cluster 'west' (77657374)."]
+    older, whose = new.told
+    assert "has an older backup: db@000001-" in older
+    assert whose == "Backup 'db@s2' is not of this cluster, but of cluster 'west' (77657374)."
     new.create("db", 50)
     assert new.newest("db") == 40
 

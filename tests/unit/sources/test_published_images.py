@@ -329,6 +329,11 @@ def test_a_damaged_archive_never_gives_another_disk(content):
             assert found == content
 
 
+def test_joined_archives_do_not_hide_a_second_disk():
+    shell("cp disk.raw b.raw; (tar -c disk.raw; tar -c b.raw) >a.tar")
+    assert "another archive with b.raw" in refusal("a.tar").message
+
+
 def test_a_damaged_header_does_not_hide_a_second_disk():
     shell("cp disk.raw b.raw; tar -cf a.tar disk.raw b.raw")
     with open("a.tar", "r+b") as file:
