@@ -1,4 +1,4 @@
-"""Guards the deletion of a volume or share that Kubernetes has created for a claim."""
+"""Guards the deletion of a volume or share that cannot be undone, or that is of a claim."""
 
 from __future__ import annotations
 
