@@ -82,6 +82,9 @@ class _Call:
         self._channel = channel
         self._method = method
         self._body = method.serialize(request)
+        if len(self._body) > MESSAGE_BYTES_MAX:  # signing it could outlast the call's deadline
+            message = f"The request is too large: it has more than {MESSAGE_BYTES_MAX} bytes."
+            raise InvalidError(message, "Shorten its names or lists.")
         self._deadline = None if timeout is None else clock.monotonic() + timeout
         self._metadata = (*(options.pop("metadata", None) or ()), actor_metadata())
         self._options = options

@@ -32,7 +32,7 @@ from curve_py.proto import common_pb2 as pb
 KEY_ERROR = "curve-error-bin"
 # gRPC replaces trailers of more than 8 KiB by RESOURCE_EXHAUSTED, which a client would retry.
 _MESSAGE_BYTES_MAX = 2000
-_TOO_LARGE = re.compile("(CLIENT: Sent|SERVER: Received) message larger than max")
+_TOO_LARGE = re.compile("SERVER: Received message larger than max")
 _CERTIFICATE_FAILURES = ("CERTIFICATE_VERIFY_FAILED", "Hostname Verification Check failed")
 
 _CODES: dict[ErrorKind, tuple[pb.ErrorCode, grpc.StatusCode]] = {
