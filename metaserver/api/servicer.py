@@ -16,6 +16,7 @@ from curve_py.errors import CurveError
 from curve_py.service.callers import caller
 from metaserver.api.convert import check_header
 from metaserver.api.gatekeeper import judging, key_name
+from metaserver.api.hidden_records import guard_hidden
 from metaserver.api.rpc import RPCS, check_call
 from metaserver.domain.key_scope import valid_key
 from metaserver.domain.results import RefusedError
@@ -56,6 +57,7 @@ class Servicer:
                     raise
             try:
                 with guarded_by(request.header):
+                    await guard_hidden(self._replicator, method, request)
                     return await handler(request, context)
             except RefusedError as refused:
                 raise error_of(refused.refusal) from None
@@ -70,6 +72,7 @@ class Servicer:
         try:
             request.header.request_id = own_request_id(request.header.request_id)
             with guarded_by(request.header):
+                await guard_hidden(self._replicator, method, request)
                 answer = await handler(request, context)
         finally:
             acting_key.reset(before)
