@@ -140,6 +140,11 @@ def as_moving(data: bytes) -> bytes:
     return _with_section(data, FLAG_MOVING, b"")
 
 
+def is_moving(data: bytes) -> bool:
+    """Whether `as_moving` has marked this encoded map."""
+    return len(data) >= _HEADER.size and bool(_HEADER.unpack_from(data)[2] & FLAG_MOVING)
+
+
 def _with_section(data: bytes, flag: int, section: bytes) -> bytes:
     body, checksum = data[: -_CHECKSUM.size], data[-_CHECKSUM.size :]
     if len(body) < _HEADER.size or _CHECKSUM.pack(crc32c(body)) != checksum:

@@ -241,6 +241,19 @@ class MetaClient:
         """The addresses of the metaservers, as far as this process has learnt them."""
         return self._route.known.members
 
+    @property
+    def addresses(self) -> Sequence[str]:
+        """`metaservers` and the given addresses, which may be the only reachable ones."""
+        return self._route.known.addresses
+
+    @property
+    def presumed_leader(self) -> str:
+        """The address that the next call or stream tries first."""
+        return self._route.current
+
+    def presume_leader(self, address: str) -> None:
+        self._route.current = address
+
     def call(self, method: str, request: Any, timeout: float = DEFAULT_TIMEOUT_SECONDS) -> Any:
         """The answer to `method`, e.g. call("GetVolume", GetVolumeRequest(name="a")).
 
@@ -360,6 +373,19 @@ class AsyncMetaClient:
         """The addresses of the metaservers, as far as this process has learnt them."""
         return self._route.known.members
 
+    @property
+    def addresses(self) -> Sequence[str]:
+        """`metaservers` and the given addresses, which may be the only reachable ones."""
+        return self._route.known.addresses
+
+    @property
+    def presumed_leader(self) -> str:
+        """The address that the next call or stream tries first."""
+        return self._route.current
+
+    def presume_leader(self, address: str) -> None:
+        self._route.current = address
+
     async def call(
         self,
         method: str,
@@ -394,13 +420,14 @@ class AsyncMetaClient:
         except grpc.RpcError as error:
             raise from_rpc_error(error, address) from None
 
-    async def stream(self, method: str, request: Any) -> AsyncIterator[Any]:
-        """The events of one stream from the leader.
+    async def stream(self, method: str, request: Any, address: str = "") -> AsyncIterator[Any]:
+        """The events of one stream from the leader. With `address`, it does not search for that.
 
         Raises CurveError when it breaks: start anew.
         """
-        await self._find_lost_leader()
-        address = self._route.current
+        if not address:
+            await self._find_lost_leader()
+            address = self._route.current
         call = getattr(self._stub(address), method)(_with_header(request))
         try:
             async for event in call:

@@ -45,11 +45,11 @@ class Node(AsyncMetaClient):
         super().__init__(cluster.metaservers, cluster.credential)
         self._streams = streams
 
-    async def stream(self, method, request):
+    async def stream(self, method, request, address=""):
         request.known_map_version = 0  # so that a map shows when the leader serves the stream
         self._streams.opened_count += 1
         self._streams.unmoved.discard(asyncio.current_task())
-        async for event in super().stream(method, request):
+        async for event in super().stream(method, request, address):
             if asyncio.current_task() not in self._streams.unmoved:
                 self._streams.served.add(asyncio.current_task())
             yield event

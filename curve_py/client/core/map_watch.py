@@ -4,6 +4,11 @@ The metaservers stream each newer map, and the loss of the attachment (R12). A b
 opened again after a growing pause. Meanwhile the last map stays in use, because I/O does not need
 the metaservers. `_Watch` holds this logic. `MapWatcher` runs it on a thread of its own, and
 `watch_map` runs it on the caller's asyncio loop; the callbacks are called there.
+
+The I/O of a moving volume can wait for the next map (R27), and the keepalive takes 15 s to end a
+stream from a silent leader. During a move, a watch therefore probes its metaserver, and leaves it
+as soon as another one serves. The metaservers end a stream after the first map of a move, so the
+stream that confirms a move is always opened with probes.
 """
 
 from __future__ import annotations
@@ -12,9 +17,10 @@ import asyncio
 import contextlib
 import logging
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 
-from curve_py import clock
+from curve_py import clock, supervisor
 from curve_py.access.credential import Credential
 from curve_py.backoff import Backoff
 from curve_py.client.core.attachment import Attached, native_map
@@ -27,11 +33,14 @@ from curve_py.errors import (
 )
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient, MetaClient
+from curve_py.volume_map import is_moving
 
 _log = logging.getLogger(__name__)
 _RETRY_SECONDS = 0.2
 _RETRY_SECONDS_MAX = 2.0
 _STABLE_SECONDS = 30.0  # a stream that has lasted so long was served, even if it had no event
+_PROBE_PAUSE_SECONDS = 0.5
+_PROBE_SECONDS = 1.0
 
 OnMap = Callable[[bytes], None]  # receives an encoded map
 OnLost = Callable[[str], None]  # receives the reason
@@ -42,6 +51,7 @@ class _Watch:
 
     def __init__(self, attachment: Attached, on_map: OnMap, on_lost: OnLost) -> None:
         self.is_lost = False
+        self.is_moving = is_moving(attachment.encoded_map)
         self._is_refused = False
         self._attachment = attachment
         self._on_map, self._on_lost = on_map, on_lost
@@ -71,6 +81,7 @@ class _Watch:
         elif offered > (self._known_version, self._known_generation):
             self._on_map(native_map(event.map))
             self._known_version, self._known_generation = offered
+            self.is_moving = event.map.moving
         self._backoff.reset()
 
     def take_error(self, error: CurveError) -> None:
@@ -85,8 +96,13 @@ class _Watch:
         else:
             _log.debug("the map is watched anew", extra={"error": str(error)})
 
+    def to_probe(self, address: str, addresses: Sequence[str]) -> list[str]:
+        """The metaservers to ask until one answers as the leader, beginning with the stream's."""
+        others = [each for each in addresses if each != address]
+        return [address, *others] if self.is_moving and others else []
+
     def next_pause_seconds(self) -> float:
-        if clock.monotonic() > self._opened_at + _STABLE_SECONDS:
+        if self.is_moving or clock.monotonic() > self._opened_at + _STABLE_SECONDS:
             self._backoff.reset()
         return self._backoff.next_seconds()
 
@@ -101,16 +117,40 @@ async def watch_map(
     """Follows the map until the attachment is lost or the task is cancelled."""
     watch = _Watch(attachment, on_map, on_lost)
     while True:
-        try:
-            async for event in client.stream("WatchVolumeMap", watch.request()):
-                watch.take_event(event)
-                if watch.is_lost:
-                    break
-        except CurveError as error:
-            watch.take_error(error)
+        if watch.is_moving:
+            address = client.presumed_leader
+            await supervisor.first_of(
+                _follow(client, watch, address), _await_other_leader(client, watch, address)
+            )
+        else:
+            await _follow(client, watch)
         if watch.is_lost:
             return
         await asyncio.sleep(watch.next_pause_seconds())
+
+
+async def _follow(client: AsyncMetaClient, watch: _Watch, address: str = "") -> None:
+    try:
+        async for event in client.stream("WatchVolumeMap", watch.request(), address):
+            watch.take_event(event)
+            if watch.is_lost:
+                return
+    except CurveError as error:
+        watch.take_error(error)
+
+
+async def _await_other_leader(client: AsyncMetaClient, watch: _Watch, address: str) -> None:
+    while True:
+        await asyncio.sleep(_PROBE_PAUSE_SECONDS)
+        for each in watch.to_probe(address, client.addresses):
+            try:
+                await client.ask(each, "GetClusterInfo", pb.GetClusterInfoRequest(), _PROBE_SECONDS)
+            except CurveError:
+                continue
+            if each == address:
+                break
+            client.presume_leader(each)
+            return
 
 
 class MapWatcher:
@@ -153,10 +193,40 @@ class MapWatcher:
 
     def _follow_stream(self) -> None:
         events = self._client.stream("WatchVolumeMap", self._watch.request())
-        with contextlib.closing(events):  # type: ignore[type-var]
+        with contextlib.closing(events), self._probing():  # type: ignore[type-var]
             for event in events:
                 if self._stop.is_set():
                     return
                 self._watch.take_event(event)
                 if self._watch.is_lost:
                     return
+
+    @contextlib.contextmanager
+    def _probing(self) -> Iterator[None]:
+        """Surrounds a stream. It does not wait for the last probe, since I/O may be waiting."""
+        ended = threading.Event()
+        if self._watch.is_moving:
+            probe = partial(self._await_other_leader, self._client.presumed_leader, ended)
+            threading.Thread(target=probe, name="curve-map-probe", daemon=True).start()
+        try:
+            yield
+        finally:
+            ended.set()
+
+    def _await_other_leader(self, address: str, ended: threading.Event) -> None:
+        """It has its own client, so that it opens no connection of a watcher that is closed."""
+        with MetaClient([address], self._client.credential) as client:
+            while not ended.wait(_PROBE_PAUSE_SECONDS) and self._watch.is_moving:
+                probed = self._watch.to_probe(address, self._client.addresses)
+                leader = next((each for each in probed if _leads(client, each)), address)
+                if leader != address and not ended.is_set():
+                    self._client.presume_leader(leader)
+                    self._client.close()  # this ends the stream, and the next one connects anew
+
+
+def _leads(client: MetaClient, address: str) -> bool:
+    try:
+        client.ask(address, "GetClusterInfo", pb.GetClusterInfoRequest(), _PROBE_SECONDS)
+    except CurveError:
+        return False
+    return True
