@@ -33,7 +33,7 @@ async def modify(client: AsyncMetaClient, csi_id: str, parameters: Mapping[str, 
     """
     volume, wanted = await _need_volume(client, csi_id), checked(csi_id, parameters)
     if wanted.pool:
-        await ensure_in_pool(client, volume, wanted.pool)
+        await ensure_in_pool(client, volume, wanted.pool, accept_risk=wanted.accept_risk)
     await run_async(client, set_volume_qos("", volume.id, **wanted.limits))
 
 

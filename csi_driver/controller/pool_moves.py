@@ -17,15 +17,20 @@ from csi_driver.pools import DEFAULT_POOL, Pools
 from csi_driver.request.volume_request import pool_of_zones
 from curve_py.client.core.calls import run_async
 from curve_py.client.transfers import operations as transfers
-from curve_py.errors import NoSpaceError, NotFoundError
+from curve_py.errors import ConflictError, NoSpaceError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.transfer_pb2 import MoveVolumeRequest
 from curve_py.records.transfers import TransferInfo
+from curve_py.rules.pool_settings import ACCEPT_RISK
 from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.sizes import format_size
 
+_ACCEPT_RISK = 'To accept that, use a VolumeAttributesClass that also has acceptRisk: "true".'
 
-async def ensure_in_pool(client: AsyncMetaClient, volume: pb.Volume, pool: str) -> None:
+
+async def ensure_in_pool(
+    client: AsyncMetaClient, volume: pb.Volume, pool: str, *, accept_risk: bool
+) -> None:
     """Returns only if the volume is in the pool and stays there. Raises CsiError and CurveError."""
     if pool not in (volume.pool_name, volume.moving_to):
         await _check_destination(Pools(client), volume, pool)
@@ -38,10 +43,10 @@ async def ensure_in_pool(client: AsyncMetaClient, volume: pb.Volume, pool: str) 
         with contextlib.suppress(NotFoundError):  # it has just ended
             await run_async(client, transfers.cancel(volume.move_id))
     try:
-        request = MoveVolumeRequest(volume_id=volume.id, pool_name=pool)
+        request = MoveVolumeRequest(volume_id=volume.id, pool_name=pool, accept_risk=accept_risk)
         volume = await client.call("MoveVolume", request)
-    except NoSpaceError as error:
-        raise failed_precondition(str(error)) from None
+    except (ConflictError, NoSpaceError) as error:
+        raise failed_precondition(str(error).replace(ACCEPT_RISK, _ACCEPT_RISK)) from None
     if volume.move_id:
         raise failed_precondition(
             f"Volume '{volume.name}' is moving to pool '{pool}', as task {volume.move_id}. "

@@ -83,6 +83,7 @@ class Attributes:
 
     limits: Mapping[str, int]  # by field of QosLimits
     pool: str  # empty: it names none
+    accept_risk: bool = False  # of a move to that pool
 
     def check_suits_directory(self) -> None:
         """Raises CsiError: a claim must not change the share that other claims use too."""
@@ -296,7 +297,7 @@ def _sector_bytes(text: str | None) -> int:
 
 def parse_mutable_parameters(given: Mapping[str, str]) -> Attributes:
     """Raises CsiError (INVALID_ARGUMENT)."""
-    keys = ("pool", *_LIMIT_FIELDS)
+    keys = ("pool", "acceptRisk", *_LIMIT_FIELDS)
     for key in sorted(given):
         if key not in keys and not key.startswith(KUBERNETES_PREFIX):
             raise invalid(
@@ -305,7 +306,7 @@ def parse_mutable_parameters(given: Mapping[str, str]) -> Attributes:
     pool = given.get("pool", "")
     if "pool" in given and not 0 < len(pool) <= NAME_CHARACTERS_MAX:
         raise invalid(f"pool is the name of a pool, not {pool!r:.80}. See `curve pool list`.")
-    return Attributes(_limits(given), pool)
+    return Attributes(_limits(given), pool, _choice("acceptRisk", given, "false", "true") == "true")
 
 
 def _limits(given: Mapping[str, str]) -> dict[str, int]:

@@ -140,16 +140,18 @@ class CreateBackupRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., snapshot_id: _Optional[int] = ..., target: _Optional[_Union[BackupTarget, _Mapping]] = ..., full: _Optional[bool] = ...) -> None: ...
 
 class MoveVolumeRequest(_message.Message):
-    __slots__ = ("header", "name", "volume_id", "pool_name")
+    __slots__ = ("header", "name", "volume_id", "pool_name", "accept_risk")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     POOL_NAME_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_RISK_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     volume_id: int
     pool_name: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., pool_name: _Optional[str] = ...) -> None: ...
+    accept_risk: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., pool_name: _Optional[str] = ..., accept_risk: _Optional[bool] = ...) -> None: ...
 
 class ListTransfersRequest(_message.Message):
     __slots__ = ("header", "transfer_id", "volume_id", "page")

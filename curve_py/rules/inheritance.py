@@ -10,6 +10,8 @@ from typing import Literal, NamedTuple
 
 Way = Literal["clone", "restore", "move"]  # a clone into another pool is a clone too
 YES, NO, IF_SELECTED = "yes", "no", "if they select it"
+# For a move that changes the volume's protection, which the leader then describes.
+KEPT_BY_ANY_MOVE = "It keeps its labels, I/O limits, own schedules and snapshots."
 
 
 class Trait(NamedTuple):

@@ -110,6 +110,7 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
         load_id=load.transfer_id if (load := state.load_of(volume.volume_id)) else 0,
         move_id=move.transfer_id if move else 0,
         moving_to=move.move.pool_name if move and move.move else "",
+        move_effects=(),
         snapshot_count=len(state.snapshots.find(By.VOLUME_ID, volume.volume_id)),
         schedules=[schedule_message(state, each) for each in volume.schedules if not each.policy],
         policy_schedules=[schedule_message(state, e) for e in volume.schedules if e.policy],

@@ -651,6 +651,15 @@ def test_a_volume_is_moved_to_another_pool(page, cluster):
     expect(move).to_have_count(0)
     assert read(root, "mover") == b"m" * 4096
 
+    root.update_pool("fast", trash_time="300d")
+    button(page, "Move to pool").click()
+    send(page, {})
+    expect(refusal(page)).to_contain_text("would be less protected in pool 'default'")
+    page.get_by_label("Accept the risk").check()
+    send(page, {})
+    expect(figure(page, "Details", "Pool")).to_have_text("default")
+    root.update_pool("fast", trash_time=0)
+
 
 @pytest.mark.long
 def test_a_mirror_is_drilled_and_switched(browser, tmp_path):

@@ -166,3 +166,14 @@ def test_a_class_chooses_the_pool_of_new_claims_and_copies(node, client, tmp_pat
         assert create(node, "source", attributes, pool="gone") == source
     assert volumes.get("source").pool == "default"
     node.delete(source)
+
+
+def test_a_class_must_accept_a_pool_that_protects_less(node, client):
+    client.create_pool("kept", copyset_count=1, trash_time="1d")
+    volume_id = create(node, "risky", {"pool": "kept"})
+    said = refusal(Status.FAILED_PRECONDITION, node.modify, volume_id, pool="fast")
+    assert "no trash instead of 1d" in said
+    assert 'acceptRisk: "true"' in said
+    node.move(volume_id, pool="fast", acceptRisk="true")
+    assert client.volumes().get("risky").pool == "fast"
+    remove(node, volume_id)

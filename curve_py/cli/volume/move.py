@@ -6,11 +6,13 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import wait_for
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster
+from curve_py.client.core import calls
+from curve_py.client.pool_moves import operations
 from curve_py.command_text import command_text
 from curve_py.rules import inheritance
 
@@ -19,6 +21,7 @@ def run(
     name: str,
     pool: Annotated[str, typer.Option(help="The new pool.", show_default=False)],
     wait: Annotated[bool, typer.Option(help="Wait until the volume is there.")] = True,
+    accept_risk: AcceptRiskOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -29,7 +32,8 @@ def run(
     """
     output = Output(json)
     with Cluster.connect(dir) as cluster:
-        volume = cluster.volumes().move(name, pool, wait=False)
+        beginning = operations.begin(name, pool, accept_risk=accept_risk)
+        volume, effects = calls.run(cluster.client, beginning)
         task_id = volume.move_id
         if task_id and wait:
             wait_for(cluster, task_id, output)
@@ -40,8 +44,9 @@ def run(
         state = f"has moved to pool '{pool}'."
     else:
         state = f"is moving to pool '{pool}'. " + command_text("See: curve task wait {}", task_id)
+    kept = [inheritance.KEPT_BY_ANY_MOVE, *effects] if effects else [inheritance.sentence("move")]
     output.result(
         {"volume": volume_fields(volume), "changed": bool(task_id)},
         f"Volume '{name}' {state}",
-        *[inheritance.sentence("move")] * bool(task_id),
+        *(kept if task_id else []),
     )

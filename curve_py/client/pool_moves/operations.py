@@ -10,10 +10,22 @@ from curve_py.records.transfers import OnProgress
 from curve_py.records.volumes import VolumeInfo, volume_info
 
 
+def begin(name: str, pool: str, *, accept_risk: bool) -> Operation[tuple[VolumeInfo, list[str]]]:
+    """Also returns sentences on how the volume's protection changes."""
+    request = MoveVolumeRequest(name=name, pool_name=pool, accept_risk=accept_risk)
+    answer = yield Rpc("MoveVolume", request)
+    return volume_info(answer), list(answer.move_effects)
+
+
 def move(
-    name: str, pool: str, wait: bool = False, progress: OnProgress | None = None
+    name: str,
+    pool: str,
+    wait: bool = False,
+    progress: OnProgress | None = None,
+    *,
+    accept_risk: bool = False,
 ) -> Operation[VolumeInfo]:
-    volume = volume_info((yield Rpc("MoveVolume", MoveVolumeRequest(name=name, pool_name=pool))))
+    volume, _ = yield from begin(name, pool, accept_risk=accept_risk)
     if not (wait and volume.move_id):
         return volume
     patience_seconds = transfer_operations.PATIENCE_SECONDS

@@ -103,14 +103,22 @@ class AsyncVolumes(AsyncVolumeOpener):
         return await run_async(self._client, clone_operations.flatten(name, wait, seconds, explain))
 
     async def move(
-        self, name: str, pool: str, *, wait: bool = True, progress: OnProgress | None = None
+        self,
+        name: str,
+        pool: str,
+        *,
+        wait: bool = True,
+        progress: OnProgress | None = None,
+        accept_risk: bool = False,
     ) -> VolumeInfo:
         """Moves a volume with its snapshots to another pool, even in use. It does nothing if the
-        volume is there. `wait` awaits the task `move_id`, as `Transfers.wait` does.
+        volume is there. `wait` awaits the task `move_id`, as `Transfers.wait` does. A pool that
+        protects the volume less needs `accept_risk`.
         """
         from curve_py.client.pool_moves import operations as move_operations
 
-        return await run_async(self._client, move_operations.move(name, pool, wait, progress))
+        moving = move_operations.move(name, pool, wait, progress, accept_risk=accept_risk)
+        return await run_async(self._client, moving)
 
     async def get(self, name: str) -> VolumeInfo:
         """Returns the volume's size, layout and attachments."""

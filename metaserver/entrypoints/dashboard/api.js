@@ -182,7 +182,8 @@ export async function ratesOf(volumeIds) {
 export const createVolume = (name, size, pool) => post("volumes", { name, size, pool });
 export const importVolume = (body, s3) => post("volumes/import", body, s3);
 export const resize = (volume, size) => post(only(volume, "/resize"), { size });
-export const move = (volume, pool, told) => post(only(volume, "/move") + onlyIf(told), { pool });
+export const move = (volume, pool, told, accept_risk = false) =>
+  post(only(volume, "/move") + onlyIf(told), { pool, accept_risk });
 export const acknowledgeLoss = (volume, lost_at_ms) =>
   post(only(volume, "/acknowledge-loss"), { lost_at_ms });
 export const createSnapshot = (volume, name) =>

@@ -57,9 +57,23 @@ def wanted_policy(state: MetaState, request: pb.SetPolicyRequest, target: Remote
     if len(policy.managed_by) > NAME_CHARACTERS_MAX:
         raise InvalidError(f"`managed_by` has at most {NAME_CHARACTERS_MAX} characters.")
     check_policy(state, policy)
+    _check_can_back_up(state, policy)
     if times_of(policy) == times_of(before):
         return policy
     return replace(policy, runs=Runs(next_run_ms(replace(policy, runs=Runs()), clock.now_ms())))
+
+
+def _check_can_back_up(state: MetaState, policy: Policy) -> None:
+    named = state.repositories.get(policy.backup.repository) if policy.backup else None
+    if named is None or not named.pool:
+        return
+    pools = [policy.key_pool] if policy.key_pool else policy.selector.pools
+    if named.pool not in (pools or [each.name for each in state.pools.values()]):
+        raise ConflictError(
+            f"Policy '{policy.name}' could never back up, because repository '{named.name}' takes "
+            f"only volumes of pool '{named.pool}'.",
+            "Give --backup-to another repository. See: curve repository list",
+        )
 
 
 def as_schedule(policy: Policy) -> Schedule:

@@ -13,8 +13,8 @@ from dataclasses import dataclass, replace
 from curve_py.command_text import command_text
 from metaserver.domain import fates, pool_moves, transfers
 from metaserver.domain.command import QUIET, Command, handles
-from metaserver.domain.event_texts import Text
-from metaserver.domain.log_version import LOG_0_6, since
+from metaserver.domain.event_texts import Text, joined
+from metaserver.domain.log_version import LOG_0_6, LOG_0_7, since
 from metaserver.domain.pool_moves import move_of, put_move
 from metaserver.domain.reach import count_for_new_volume, deletion_of, remove_volume
 from metaserver.domain.results import Done, PostponedError, Reason, RefusedError
@@ -44,19 +44,25 @@ MOVED = Touches(names=("name",), ids=("volume_id",), pool="pool_name")
 # --- Beginning ------------------------------------------------------------------------------------
 
 
+@since(LOG_0_7, "accepted_risks")
 @since(LOG_0_6)
 @dataclass(frozen=True, slots=True)
 class MoveVolume(Command[Volume]):
-    """Changes nothing if the volume is in the pool, or on its way there."""
+    """If the volume is on its way to the pool, this only records the risks."""
 
     request_id: bytes
     at_ms: int
     name: str  # either
     volume_id: int  # or
     pool_name: str
+    accepted_risks: tuple[str, ...] = ()
 
 
-@handles(MoveVolume, MOVED, fates.TASKS, "volume.move", lambda c: f"to pool {c.pool_name}")
+def _destination(command: MoveVolume) -> str:
+    return joined(f"to pool {command.pool_name}", *command.accepted_risks)
+
+
+@handles(MoveVolume, MOVED, fates.TASKS, "volume.move", _destination)
 def move_volume(state: MetaState, command: MoveVolume) -> Volume:
     volume = state.need_visible_volume(command.name, command.volume_id)
     if volume.snapshot is not None:
@@ -83,6 +89,8 @@ def move_volume(state: MetaState, command: MoveVolume) -> Volume:
         _check_counts(state, volume)
         state.postpone_if_busy(volume)
         _begin(state, volume, pool, command.at_ms)
+    if command.accepted_risks and (transfer := state.transfers.moves.get(volume.volume_id)):
+        put_move(state, transfer, replace(move_of(transfer), accepted_risks=command.accepted_risks))
     return state.volumes[volume.volume_id]
 
 

@@ -15,7 +15,14 @@ from dataclasses import dataclass, field
 
 from curve_py import clock
 from curve_py.command_text import command_text
-from curve_py.errors import CurveError, NoSpaceError, NotLeaderError, UnavailableError
+from curve_py.errors import (
+    ConflictError,
+    CurveError,
+    NoSpaceError,
+    NotLeaderError,
+    UnavailableError,
+)
+from curve_py.rules.pool_settings import ACCEPT_RISK
 from curve_py.supervisor import wait_for
 from metaserver.domain import pool_moves
 from metaserver.domain.layer_ports import LayerItem, LayerStep
@@ -27,6 +34,7 @@ from metaserver.features.attachments.records import AttachMode
 from metaserver.features.pool_moves import commands
 from metaserver.features.pool_moves.obstacles import check_switchable
 from metaserver.features.pool_moves.pacing import PAUSE_SECONDS_MAX, Pacing, Round
+from metaserver.features.pool_moves.protection import Comparison
 from metaserver.features.snapshots.commands.snapshots import BeginSnapshots, NewSnapshot
 from metaserver.features.snapshots.layer_orders import TRIES, LayerOrders, by_copyset
 from metaserver.features.snapshots.taking import VolumeSnapshots
@@ -60,6 +68,7 @@ class Run:
     surveyed_at: float = -math.inf
     obstacle: CurveError | None = None
     held_up_since: float = math.inf
+    accepted_risks: tuple[str, ...] = ()  # that the log cannot hold before version 14
 
     def hold_up(self, obstacle: CurveError) -> None:
         self.obstacle, self.held_up_since = obstacle, min(self.held_up_since, clock.monotonic())
@@ -256,13 +265,33 @@ class PoolMoves:
 
     # --- Switching ------------------------------------------------------------------------------
 
-    def _check_ready(self, transfer: Transfer) -> None:
+    def accepted_risks(self, transfer: Transfer) -> tuple[str, ...]:
+        return move_of(transfer).accepted_risks or self.run_of(transfer).accepted_risks
+
+    def _check_destination(self, transfer: Transfer) -> None:
         """Raises CurveError."""
+        state = self._state
+        if transfer.transfer_id not in state.transfers.open:
+            raise ConflictError(f"Task {transfer.transfer_id} has ended.")
+        pool = state.pools[state.volumes[move_of(transfer).target_id].pool_id]
+        comparison = Comparison(state, state.volumes[transfer.volume_id], pool)
         try:
-            check_switchable(self._state, transfer)
+            comparison.check(self.accepted_risks(transfer))
+            check_switchable(state, transfer)
         except RefusedError as refused:
             raise error_of(refused.refusal) from None
+        except ConflictError as error:
+            again = command_text(
+                "To accept that, run `curve volume move {} --pool {} --accept-risk`.",
+                transfer.name,
+                pool.name,
+            )
+            raise ConflictError(error.message, error.remedy.replace(ACCEPT_RISK, again)) from None
         self._check_target_has_room(transfer)
+
+    def _check_ready(self, transfer: Transfer) -> tuple[int, ...]:
+        """Returns the attachments, whose clients have all confirmed the move. Raises CurveError."""
+        self._check_destination(transfer)
         volume = self._state.volumes[transfer.volume_id]
         for each in volume.attachments:
             if not self._meta.map_watches.has_confirmed(each.attachment_id, transfer.transfer_id):
@@ -271,15 +300,18 @@ class PoolMoves:
                     "It has stopped, is older than version 0.6.0, or has a key of one pool.",
                     f"Restart or upgrade it. Or: {freeing(volume, each)}.",
                 )
+        return tuple(each.attachment_id for each in volume.attachments)
 
     async def _freeze(self, transfer: Transfer, run: Run) -> None:
-        """The last round has shown that the old pool's copysets answer."""
+        """The last round has shown that the old pool's copysets answer. The command freezes
+        nothing if the volume has an attachment that `_check_ready` has not returned.
+        """
         state = self._state
-        confirmed = tuple(a.attachment_id for a in state.volumes[transfer.volume_id].attachments)
         target = state.volumes[move_of(transfer).target_id]
         reached = {each.copyset_id for each in reached_copysets(state, target)}
         if reached - (await self._orders.find_leaders(reached, TRIES)).keys():
             raise UnavailableError("A copyset of the new pool has no leader.", _HEALTH)
+        confirmed = self._check_ready(transfer)
         if run.pacing.is_short(clock.monotonic()):
             run.thaw_at = clock.monotonic() + PAUSE_SECONDS_MAX
             await self._meta.change(commands.FreezeVolume(transfer.transfer_id, confirmed))
@@ -304,7 +336,7 @@ class PoolMoves:
         if not pool_moves.is_frozen(state, state.volumes[transfer.volume_id]):
             return
         if commands.is_copied_whole(state, transfer):
-            self._check_target_has_room(transfer)
+            self._check_destination(transfer)
             await self._meta.change(commands.SwitchPool(transfer.transfer_id))
         else:
             await self._take_snapshot(transfer, seconds)

@@ -13,6 +13,7 @@ from curve_py.access.key import Role
 from curve_py.command_text import command_text
 from curve_py.types import POLICY_MARK
 from metaserver.domain import policies, quotas, repositories
+from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.pool_moves import move_of, snapshots_of
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
@@ -77,7 +78,9 @@ def _lasting(state: MetaState, volume: Volume, pool: Pool) -> Iterator[tuple[str
                     schedule.name,
                 ),
             )
-    for policy in _lost_policies(state, volume, pool):
+    if state.log_version >= LOG_0_7:  # the leader asks for consent instead (protection.py)
+        return
+    for policy in lost_policies(state, volume, pool):
         yield (
             f"policy '{policy.name}' would no longer protect it there",
             f"Change that policy, or create one for pool '{pool.name}'. "
@@ -95,7 +98,7 @@ def _barred_nodes(state: MetaState, volume: Volume, pool: Pool) -> list[str]:
     return sorted({key.subject for key in keys} - admitted)
 
 
-def _lost_policies(state: MetaState, volume: Volume, pool: Pool) -> list[Policy]:
+def lost_policies(state: MetaState, volume: Volume, pool: Pool) -> list[Policy]:
     """A policy of the new pool replaces one of the old pool, if it backs up where that one did."""
     there = replace(volume, pool_id=pool.pool_id)
 

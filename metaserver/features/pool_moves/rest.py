@@ -15,12 +15,14 @@ router = api_router("/volumes", tag="volumes")
 
 class NewPlace(shapes.Body):
     pool: shapes.Name
+    accept_risk: bool = False
 
 
 @router.post("/{name}/move", dependencies=only_if("volume", "pool", "claim"))
 @needs("MoveVolume")
 async def move_volume(cluster: ClusterById, name: PathName, body: NewPlace) -> Volume:
     """Begins to move the volume with its snapshots to another pool. `move_id` is the task, or 0 if
-    the volume is there already.
+    the volume is there already. A pool that protects it less needs `accept_risk`.
     """
-    return volume_of(await cluster.run(move_operations.move(name, body.pool)))
+    moving = move_operations.move(name, body.pool, accept_risk=body.accept_risk)
+    return volume_of(await cluster.run(moving))

@@ -15,12 +15,16 @@ from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
 from metaserver.api.convert import check_reference, request_id_of
 from metaserver.api.rpc import PROVISIONERS, Calls, rpc, to
+from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.pool_moves import move_of
 from metaserver.domain.state import Changes
 from metaserver.features.pool_moves.commands import COPIED, MOVED, MoveVolume, ReportCopy
 from metaserver.features.pool_moves.duties import PoolMoves
+from metaserver.features.pool_moves.protection import Comparison
+from metaserver.features.pools.records import Pool
 from metaserver.features.transfers.records import PoolMoveStep, Transfer
 from metaserver.features.transfers.room import check_fits
+from metaserver.features.volumes.records import Volume
 
 _POLL_SECONDS = 1.0
 
@@ -39,6 +43,8 @@ class PoolMoveCalls(Calls):
         volume = await self._meta.get_volume(request.name, request.volume_id)
         pool = self._state.pool_of_name(request.pool_name)
         known = self._state.transfers.moves.get(volume.volume_id)
+        risks, effects = self._judge(volume, pool, known, accept_risk=request.accept_risk)
+        logged_risks = risks if self._state.log_version >= LOG_0_7 else ()
         if known is None and pool and volume.is_plain:
             if pool.pool_id == volume.pool_id:
                 return self._volume_message(volume)
@@ -46,11 +52,39 @@ class PoolMoveCalls(Calls):
             data_bytes = await self._used_bytes(volume.volume_id)
             check_fits(self._state, self._meta.health, pool, data_bytes, volume.name)
         elif known and known.is_active and move_of(known).pool_name == request.pool_name:
-            return self._volume_message(volume)
+            has_new_consent = not set(logged_risks) <= set(move_of(known).accepted_risks)
+            if not has_new_consent:
+                return self._answer(volume, risks, effects)
         await self._meta.version.require_stores()  # an old chunkserver would skip the twins' cuts
         at_ms, pool_name = clock.now_ms(), request.pool_name
-        command = MoveVolume(request_id, at_ms, request.name, request.volume_id, pool_name)
-        return await self._change_volume(command)
+        command = MoveVolume(
+            request_id, at_ms, request.name, request.volume_id, pool_name, logged_risks
+        )
+        return self._answer(await self._meta.change(command), risks, effects)
+
+    def _judge(
+        self, volume: Volume, pool: Pool | None, known: Transfer | None, *, accept_risk: bool
+    ) -> tuple[tuple[str, ...], list[str]]:
+        """Returns the accepted risks and the effects of the move. Raises for other risks."""
+        if pool is None or pool.pool_id == volume.pool_id or not volume.is_plain:
+            return (), []
+        if known and move_of(known).pool_name != pool.name:  # which the command refuses
+            return (), []
+        comparison = Comparison(self._state, volume, pool)
+        accepted = self._moves.accepted_risks(known) if known else ()
+        if accept_risk:
+            accepted = comparison.risks()
+        comparison.check(accepted)
+        return accepted, comparison.effects()
+
+    def _answer(
+        self, volume: Volume, risks: tuple[str, ...], effects: list[str]
+    ) -> meta_pb2.Volume:
+        if transfer := self._state.transfers.moves.get(volume.volume_id):
+            self._moves.run_of(transfer).accepted_risks = risks
+        answer = self._volume_message(volume)
+        answer.move_effects.extend(effects)
+        return answer
 
     @rpc(to(Role.WORKER), COPIED)
     async def StepMove(self, request: pb.StepMoveRequest, _: Any) -> pb.MoveWork:

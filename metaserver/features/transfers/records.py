@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from metaserver.domain.log_version import LOG_0_3, LOG_0_4, LOG_0_6, since
+from metaserver.domain.log_version import LOG_0_3, LOG_0_4, LOG_0_6, LOG_0_7, since
 
 ENDED_MAX = 200
 
@@ -93,6 +93,7 @@ class PoolMoveStep(StrEnum):
     SWITCHED = "switched"  # the volume is in its new pool, and waits for its deletion in the old
 
 
+@since(LOG_0_7, "accepted_risks")
 @dataclass(frozen=True, slots=True)
 class PoolMove:
     """How far a volume has come on its way to another pool (domain/pool_moves.py)."""
@@ -105,6 +106,7 @@ class PoolMove:
     copied_bytes: int = 0  # in all
     write_bandwidth: int = 0  # not 0: a limit for the volume's clients
     left_id: int = 0  # after the switch: the volume's data id in its old pool
+    accepted_risks: tuple[str, ...] = ()  # as the leader has worded them
 
 
 @dataclass(frozen=True, slots=True)

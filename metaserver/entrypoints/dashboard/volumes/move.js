@@ -5,7 +5,7 @@ import * as api from "../api.js";
 import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
 import * as parts from "../tasks/parts.js";
-import { PoolField } from "../widgets/dialog.js";
+import { Choice, PoolField } from "../widgets/dialog.js";
 import { Card } from "../widgets/layout.js";
 
 /** @param {string | undefined} claim */
@@ -14,6 +14,26 @@ const claimWarning = (claim) =>
   html`<p class="problem warn">It holds the data of the claim ${claim}. Kubernetes does not learn
     of this move, so prefer a VolumeAttributesClass that names the pool.</p>`;
 
+const ACCEPT_RISK = "To accept that, give --accept-risk.";
+
+/**
+ * A consent counts only for the refusal that the user has seen, which names the pool and the risks.
+ * @param {(acceptRisk: boolean) => Promise<api.Answer>} send
+ * @param {string | undefined} seen
+ */
+async function withConsent(send, seen) {
+  try {
+    return await send(false);
+  } catch (error) {
+    if (!error.remedy?.includes(ACCEPT_RISK)) throw error;
+    if (error.message === seen) return send(true);
+    const remedy = error.remedy.replace(ACCEPT_RISK, "Choose another pool, or accept this.");
+    const question = new api.ApiError(error.status, { message: error.message, remedy });
+    question.details = html`<${Choice} key=${error.message} name="risk" value=${error.message} label="Accept the risk" />`;
+    throw question;
+  }
+}
+
 /** @type {(volume: api.Answer, pools: string[]) => import("../widgets/dialog.js").Form} */
 const move = ({ name, volume_id, pool: old, claim }, pools) => ({
   needs: "move_volume",
@@ -21,8 +41,9 @@ const move = ({ name, volume_id, pool: old, claim }, pools) => ({
   explanation: `The volume and its snapshots leave pool ${old}, and its clones stay there. It can be used meanwhile. Its I/O pauses briefly at the end.`,
   fields: html`<${PoolField} pools=${pools} />${claimWarning(claim)}`,
   verb: "Move",
-  async submit({ pool }) {
-    const { move_id } = await api.move({ name, volume_id }, pool, { pool: old, claim });
+  async submit({ pool, risk }) {
+    const send = (accepts) => api.move({ name, volume_id }, pool, { pool: old, claim }, accepts);
+    const { move_id } = await withConsent(send, risk);
     return move_id
       ? `Task ${move_id} moves ${name} to pool ${pool}.`
       : `${name} is in pool ${pool} already.`;

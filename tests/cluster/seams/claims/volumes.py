@@ -74,7 +74,7 @@ def report_a_move(world):
     volume = world.create_volume()
     pool = moves.another_pool(world, volume)
     for is_changed, words in ((True, "has moved to"), (False, "already")):
-        said = report(world, "volume move", volume.name, "--pool", pool.name)
+        said = report(world, "volume move", volume.name, "--pool", pool.name, "--accept-risk")
         assert (said["changed"], said["volume"]["pool"]) == (is_changed, pool.name)
         assert words in said.text
     volume.move_to(pool)

@@ -52,7 +52,8 @@ def begin(world, volume):
     """Returns the new pool and the task's id."""
     pool = another_pool(world, volume)
     world.note(f"move {volume.name} (id {volume.id}) from {volume.pool.name} to {pool.name}")
-    info = world.after_transfers(world.client.volumes().move, volume.name, pool.name, wait=False)
+    move = world.client.volumes().move  # the pools' trash times differ
+    info = world.after_transfers(move, volume.name, pool.name, wait=False, accept_risk=True)
     return pool, info.move_id
 
 
