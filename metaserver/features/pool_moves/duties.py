@@ -247,7 +247,8 @@ class PoolMoves:
                 f"{PAUSE_SECONDS_MAX:g} s. The move tries again later.",
                 f"Check both pools. {_HEALTH}",
             )
-        if (last := self._state.volumes.get(move.copied_id)) and last.hidden:
+        last = self._state.volumes.get(move.copied_id)
+        if run.obstacle or (last and last.hidden):  # no round is copied for a move that must wait
             self._check_ready(transfer)
         if run.pacing.is_short(now):
             await self._freeze(transfer, run)
