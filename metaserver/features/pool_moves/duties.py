@@ -68,9 +68,11 @@ class Run:
     surveyed_at: float = -math.inf
     obstacle: CurveError | None = None
     held_up_since: float = math.inf
+    was_held_up: bool = False  # ever, since the copy of a user's snapshot clears `obstacle`
     accepted_risks: tuple[str, ...] = ()  # that the log cannot hold before version 14
 
     def hold_up(self, obstacle: CurveError) -> None:
+        self.was_held_up = True
         self.obstacle, self.held_up_since = obstacle, min(self.held_up_since, clock.monotonic())
 
     def go_on(self) -> None:
@@ -248,7 +250,7 @@ class PoolMoves:
                 f"Check both pools. {_HEALTH}",
             )
         last = self._state.volumes.get(move.copied_id)
-        if run.obstacle or (last and last.hidden):  # no round is copied for a move that must wait
+        if run.was_held_up or (last and last.hidden):  # a move that must wait copies no rounds
             self._check_ready(transfer)
         if run.pacing.is_short(now):
             await self._freeze(transfer, run)
