@@ -282,12 +282,12 @@ class MetaClient:
         except grpc.RpcError as error:
             raise from_rpc_error(error, address) from None
 
-    def stream(self, method: str, request: Any) -> Iterator[Any]:
+    def stream(self, method: str, request: Any, address: str = "") -> Iterator[Any]:
         """The events of one stream from the leader. Raises CurveError when it breaks: start anew.
 
-        `close` of the iterator, or of the client, ends it.
+        It goes to `address`, if that is given. `close` of the iterator, or of the client, ends it.
         """
-        address = self._route.current
+        address = address or self._route.current
         call = getattr(self._stub(address), method)(_with_header(request))
         self._start_refreshing()
         try:
@@ -421,7 +421,7 @@ class AsyncMetaClient:
             raise from_rpc_error(error, address) from None
 
     async def stream(self, method: str, request: Any, address: str = "") -> AsyncIterator[Any]:
-        """The events of one stream from the leader. With `address`, it does not search for that.
+        """The events of one stream from the leader, or from `address` without a search.
 
         Raises CurveError when it breaks: start anew.
         """

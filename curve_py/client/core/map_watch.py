@@ -192,8 +192,9 @@ class MapWatcher:
             self._stop.wait(self._watch.next_pause_seconds())
 
     def _follow_stream(self) -> None:
-        events = self._client.stream("WatchVolumeMap", self._watch.request())
-        with contextlib.closing(events), self._probing():  # type: ignore[type-var]
+        address = self._client.presumed_leader
+        events = self._client.stream("WatchVolumeMap", self._watch.request(), address)
+        with contextlib.closing(events), self._probing(address):  # type: ignore[type-var]
             for event in events:
                 if self._stop.is_set():
                     return
@@ -202,11 +203,11 @@ class MapWatcher:
                     return
 
     @contextlib.contextmanager
-    def _probing(self) -> Iterator[None]:
+    def _probing(self, address: str) -> Iterator[None]:
         """Surrounds a stream. It does not wait for the last probe, since I/O may be waiting."""
         ended = threading.Event()
         if self._watch.is_moving:
-            probe = partial(self._await_other_leader, self._client.presumed_leader, ended)
+            probe = partial(self._await_other_leader, address, ended)
             threading.Thread(target=probe, name="curve-map-probe", daemon=True).start()
         try:
             yield
