@@ -7,13 +7,15 @@ import copy
 import os
 import time
 from collections.abc import Callable, Mapping
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from curve_py.backup.keys import read_key
 from curve_py.backup.layout import COMPLETE, Backup
+from curve_py.backup.marks import RESTORE
 from curve_py.backup.named import Call, bind
 from curve_py.backup.newest import to_delete, to_restore
 from curve_py.backup.notes import ClusterNotes
@@ -22,6 +24,7 @@ from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.patience import Patience
 from curve_py.backup.raw_file import Progress, RawFile
 from curve_py.backup.reader import BackupReader, data_key_of
+from curve_py.backup.reading import check_kept, reading
 from curve_py.backup.repository import Repository, check_complete
 from curve_py.backup.verification import record_damage, verify
 from curve_py.errors import (
@@ -84,7 +87,7 @@ class BackupCatalog:
         *,
         tell: Callable[[str], None] = lambda sentence: None,
     ) -> None:
-        """`cluster` is told of damage, and is asked for its restores before a deletion. With it,
+        """`cluster` is told of damage, and is asked for its readers before a deletion. With it,
         `url` may be a name, and a volume's name means that cluster's volume. `tell` learns why a
         verification or a restore waits, where a restore resumes, and if a backup is another's.
         """
@@ -123,7 +126,7 @@ class BackupCatalog:
 
     def delete(self, name: str, *, force: bool = False) -> int:
         """Deletes the backup and what no other backup uses, and returns the bytes of that. A backup
-        from which a volume is being loaded is deleted only with `force`.
+        that is being restored or verified is deleted only with `force`.
         """
         repository, asker = self._repository, Asker.of(self._call, name)
         backup = to_delete(repository, name, asker)
@@ -178,19 +181,24 @@ class BackupCatalog:
         backup = to_restore(repository, name, asker, self._tell)
         if not (skip_damaged and COMPLETE in backup.files):
             check_complete(backup)
-        manifest = repository.manifest(backup)
-        if remark := asker.remark(backup, manifest):
-            self._tell(remark)
-        data_key = data_key_of(manifest, read_key(key_file), repository.name)
-        reader = BackupReader(repository, backup, manifest, data_key)
-        try:
-            with closing(RawFile(path, reader)) as file:
-                if file.done_bytes:
-                    self._tell(f"An earlier restore resumes at {format_size(file.done_bytes)}.")
-                return file.write(throttle, skip_damaged, progress)
-        finally:
-            if reader.flaws:
-                record_damage(self._repository, self._notes, backup, reader.flaws)
+        with ExitStack() as stack:
+            check_backup: Callable[[], object] = repository.check_present
+            if backup.state != "deleting":  # otherwise it saves what a deletion has left
+                stack.enter_context(reading(repository, self._notes, backup, RESTORE))
+                check_backup = partial(check_kept, repository, backup)
+            manifest = repository.manifest(backup)
+            if remark := asker.remark(backup, manifest):
+                self._tell(remark)
+            data_key = data_key_of(manifest, read_key(key_file), repository.name)
+            reader = BackupReader(repository, backup, manifest, data_key, check_backup)
+            try:
+                with closing(RawFile(path, reader)) as file:
+                    if file.done_bytes:
+                        self._tell(f"An earlier restore resumes at {format_size(file.done_bytes)}.")
+                    return file.write(throttle, skip_damaged, progress)
+            finally:
+                if reader.flaws:
+                    record_damage(self._repository, self._notes, backup, reader.flaws)
 
     def _tell_whose(self, asker: Asker, backup: Backup) -> None:
         with suppress(UnsupportedError):  # a newer cluster shares the repository

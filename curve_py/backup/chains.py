@@ -216,7 +216,7 @@ def complete(repository: Repository, backup: Backup, manifest: Manifest) -> None
 def _discard(repository: Repository, attempts: list[Backup]) -> None:
     """A damaged backup can keep their space from being freed, but must not stop its successor."""
     with contextlib.suppress(CorruptError):
-        repository.delete(attempts)
+        repository.delete(attempts, spare=lambda _backup, _reader: None)
 
 
 def _earlier_attempt(

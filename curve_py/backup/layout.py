@@ -16,6 +16,10 @@ DAMAGED = "damaged"
 READER = "reader-"
 NAMED = "named-"
 
+# What follows READER in a mark that expires (marks.py).
+LEASE = re.compile(r"[0-9]{1,20}@_([a-z]{1,16})-[0-9a-f]{16}")  # no volume's name begins with "_"
+LEASE_SECONDS = 900.0  # longer than a reader waits for a repository that does not answer
+
 NAME_PATTERN = r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}"
 BACKUP_KEY = re.compile(rf"backups/({NAME_PATTERN})/({ID_PATTERN})@({NAME_PATTERN})/([^/]+)")
 
@@ -82,7 +86,7 @@ class Backup:
 
     @property
     def readers(self) -> list[str]:
-        """The loads that have marked it, each as TIME@VOLUME."""
+        """Its marks (marks.py). That of a load is TIME@VOLUME."""
         return sorted(file.removeprefix(READER) for file in self.files if file.startswith(READER))
 
     @property

@@ -31,6 +31,7 @@ _KEY = re.compile(
     r"metadata/([0-9a-f-]{36})-[0-9]+/"
     r"(([0-9]{8}T[0-9]{6}\.[0-9]{3})Z(-scheduled)?)\.jsonl\.zst(\.age)?"
 )
+_CHOICES_MAX = 3
 _PIECE_BYTES = 1024  # which Zstandard can expand to 32 MiB
 
 
@@ -121,6 +122,29 @@ def fetch(
     raises CorruptError, at the latest in place of its end.
     """
     repository = Repository(url)
+    backup, data = _download(repository, name)
+    if backup.encrypted:
+        data = decrypt(data, read_key(key_file), f"Metadata backup '{backup.name}'")
+    return backup, _decompressed(data, backup)
+
+
+def _download(repository: Repository, name: str) -> tuple[MetadataBackupInfo, bytes]:
+    """One request reads it all, so it needs no mark. A schedule may delete it just before that."""
+    for _ in range(_CHOICES_MAX):
+        backup = _choose(repository, name)
+        try:
+            return backup, repository.read(backup.object_key, bytes, 0, 0)
+        except NotFoundError:
+            continue
+        except UnreadableError as error:
+            raise CorruptError(error.message, "Name an older backup.") from None
+    raise NotFoundError(
+        f"{repository.url} lists the object {backup.object_key}, but does not deliver it.",
+        "Try again, or name an older backup.",
+    )
+
+
+def _choose(repository: Repository, name: str) -> MetadataBackupInfo:
     found = [backup for backup in list_backups(repository) if name in ("", backup.name)]
     if not found:
         raise NotFoundError(
@@ -138,13 +162,7 @@ def fetch(
             f"Metadata backup '{backup.name}' is dated in the future, so it may not be the newest.",
             "Check this machine's clock, or name the backup. See: curve metadata list",
         )
-    try:
-        data = repository.read(backup.object_key, bytes, 0, 0)
-    except UnreadableError as error:
-        raise CorruptError(error.message, "Name an older backup.") from None
-    if backup.encrypted:
-        data = decrypt(data, read_key(key_file), f"Metadata backup '{backup.name}'")
-    return backup, _decompressed(data, backup)
+    return backup
 
 
 def _newest_of_each_cluster(repository: Repository, backups: list[MetadataBackupInfo]) -> list[str]:

@@ -1,4 +1,4 @@
-"""Exchanges with a cluster what marks in a repository cannot always tell: restores and damage.
+"""Exchanges with a cluster what marks in a repository cannot always tell: readers and damage.
 
 A user with read-only credentials can set no mark, and `curve health` reads no repository. Without a
 cluster, only the marks count. Calls block and raise CurveError.
@@ -11,10 +11,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from curve_py.backup.layout import Backup
+from curve_py.backup.marks import being_read, purpose_of
 from curve_py.backup.named import Call
 from curve_py.backup.parallel import in_order
-from curve_py.backup.repository import Repository, being_restored
-from curve_py.errors import CurveError, ForbiddenError
+from curve_py.backup.repository import Repository
+from curve_py.errors import CorruptError, CurveError, ForbiddenError
 from curve_py.proto import transfer_pb2 as pb
 
 _REMAINING_MAX = 8  # manifests that a deletion reads to find its volume's newest backup
@@ -69,15 +70,19 @@ class ClusterNotes:
         known = {each.reader for each in noted.restores}
 
         def is_forgotten(reader: str) -> bool:
-            is_unknown = noted.has_all_restores and reader not in known
+            is_unknown = noted.has_all_restores and reader not in known and not purpose_of(reader)
             return is_unknown and self._repository.is_reader_of(backup, reader, noted.incarnation)
 
         return {each for each in backup.readers if each in ended or is_forgotten(each)}
 
+    def note_reader(self, backup: Backup, lease: str, *, ended: bool = False) -> None:
+        """Takes, renews or ends a lease. Raises ConflictError if a deletion came first."""
+        self._update(reading=pb.BackupRestore(backup=backup.unique_name, reader=lease, ended=ended))
+
     @contextlib.contextmanager
-    def deleting(self, backups: Sequence[Backup]) -> Iterator[dict[str, str]]:
-        """Yields, by VOLUME@ID, a reader of each backup that the cluster restores. The cluster
-        starts no restore of the others, unless the block raises.
+    def _deleting(self, backups: Sequence[Backup]) -> Iterator[dict[str, str]]:
+        """Yields, by VOLUME@ID, a reader of each backup that the cluster knows one of. The cluster
+        admits no reader of the others, unless the block raises.
         """
         if not (names := [each.unique_name for each in backups]):
             yield {}
@@ -86,19 +91,46 @@ class ClusterNotes:
         try:
             yield {each.backup: each.reader for each in noted.restores if not each.ended}
         except Exception:
-            with contextlib.suppress(CurveError):
-                self._update(spared=names)
+            self._spare(backups)
             raise
 
+    def _spare(self, backups: Sequence[Backup]) -> None:
+        with contextlib.suppress(CurveError):
+            self._update(spared=[each.unique_name for each in backups])
+
+    def _ended_loads(self, backups: Sequence[Backup]) -> set[str]:
+        if not (marked := [each for each in backups if each.readers]):
+            return set()
+        noted = self._get(marked[0].volume)
+        return {reader for each in marked for reader in self._stale_readers(each, noted)}
+
+    def delete_unread(self, backups: list[Backup], *, thorough: bool) -> list[Backup]:
+        """Deletes those that have no reader, and returns the others."""
+        ended = self._ended_loads(backups)
+        spared = [each for each in backups if each.state != "deleting" and _load_of(each, ended)]
+        rest = [each for each in backups if each not in spared]
+
+        def spare(backup: Backup, _reader: str) -> None:
+            spared.append(backup)
+            self._spare([backup])
+
+        with self._deleting(rest) as read:
+            spared += (each for each in rest if each.unique_name in read)
+            unread = [each for each in rest if each.unique_name not in read]
+            # The sweep has marked the backup that is in its way. The deletion stays unfinished
+            # until that backup expires too, and must not fail the runs that replace it.
+            with contextlib.suppress(CorruptError):
+                self._repository.delete(unread, thorough=thorough, ended=ended, spare=spare)
+        return spared
+
     def delete(self, backups: list[Backup], *, force: bool = False) -> int:
-        """Like `Repository.delete`. Raises ConflictError if a backup is being restored."""
-        noted = self._get(backups[0].volume) if backups else pb.BackupNotes()
-        with self.deleting(backups) as restored:
+        """Like `Repository.delete`. Raises ConflictError if a backup is being read."""
+        ended = self._ended_loads(backups)
+        with self._deleting(backups) as read:
             for backup in () if force else backups:
-                marks = set(backup.readers) - self._stale_readers(backup, noted)
-                if reader := restored.get(backup.unique_name) or min(marks, default=""):
-                    raise being_restored(backup, reader)
-            freed_bytes = self._repository.delete(backups)
+                if reader := read.get(backup.unique_name) or _load_of(backup, ended):
+                    raise being_read(backup, reader)
+            freed_bytes = self._repository.delete(backups, force=force, ended=ended)
         with contextlib.suppress(CurveError):
             if backups and self._call:
                 self._report_deletion(backups)
@@ -142,3 +174,8 @@ class ClusterNotes:
         with contextlib.suppress(ForbiddenError):
             return self._call(method, request) if self._call else None
         return None
+
+
+def _load_of(backup: Backup, ended: set[str]) -> str:
+    """The mark of a load does not expire, so a listing is enough to spare its backup."""
+    return next((each for each in backup.readers if not purpose_of(each) and each not in ended), "")

@@ -36,7 +36,7 @@ from curve_py.host_errors import explain
 from curve_py.proto.transfer_pb2 import TransferSecrets
 
 if TYPE_CHECKING:
-    from types_boto3_s3.type_defs import GetObjectOutputTypeDef
+    from types_boto3_s3.type_defs import GetObjectOutputTypeDef, ObjectTypeDef
 
     from curve_py.backup.s3 import Sign
 
@@ -99,6 +99,10 @@ class Objects(Protocol):
 
     def entries(self, prefix: str) -> Iterator[tuple[str, int, str]]:
         """Like `sizes`, each with its storage class."""
+        ...
+
+    def times(self, prefix: str) -> Iterator[tuple[str, float]]:
+        """Like `keys`, each with the time of its writing, in seconds by the storage's clock."""
         ...
 
 
@@ -241,6 +245,14 @@ class InBucket:
         return (each[:2] for each in self.entries(prefix))
 
     def entries(self, prefix: str, after: str = "") -> Iterator[tuple[str, int, str]]:
+        for key, found in self._listing(prefix, after):
+            yield key, found.get("Size", 0), found.get("StorageClass", STANDARD_CLASS)
+
+    def times(self, prefix: str) -> Iterator[tuple[str, float]]:
+        for key, found in self._listing(prefix):
+            yield key, found["LastModified"].timestamp() if "LastModified" in found else 0.0
+
+    def _listing(self, prefix: str, after: str = "") -> Iterator[tuple[str, ObjectTypeDef]]:
         start: dict[str, Any] = {"StartAfter": self._root + after} if after else {}
         with self._errors():
             pages = self._client.get_paginator("list_objects_v2")
@@ -248,8 +260,7 @@ class InBucket:
                 Bucket=self.location.bucket, Prefix=self._root + prefix, **start
             ):
                 for found in page.get("Contents", ()):
-                    key = found["Key"].removeprefix(self._root)
-                    yield key, found.get("Size", 0), found.get("StorageClass", STANDARD_CLASS)
+                    yield found["Key"].removeprefix(self._root), found
 
     def exact_location(self) -> Location:
         """With the region that a listing has shown, because a signed URL follows no redirect."""
@@ -386,12 +397,18 @@ class _InDirectory:
                 yield key
 
     def sizes(self, prefix: str) -> Iterator[tuple[str, int]]:
+        return ((key, found.st_size if found else 0) for key, found in self._statuses(prefix))
+
+    def times(self, prefix: str) -> Iterator[tuple[str, float]]:
+        return ((key, found.st_mtime if found else 0.0) for key, found in self._statuses(prefix))
+
+    def _statuses(self, prefix: str) -> Iterator[tuple[str, os.stat_result | None]]:
         for key in self.keys(prefix):
             with contextlib.suppress(NotFoundError):
-                size_bytes = 0  # one bad file must not hide the others
+                found = None  # one bad file must not hide the others
                 with contextlib.suppress(RequestFailedError), self._about(key) as path:
-                    size_bytes = path.stat().st_size
-                yield key, size_bytes
+                    found = path.stat()
+                yield key, found
 
     def entries(self, prefix: str) -> Iterator[tuple[str, int, str]]:
         return ((*each, STANDARD_CLASS) for each in self.sizes(prefix))

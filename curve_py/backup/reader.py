@@ -79,8 +79,15 @@ class BackupReader:
     """Implements sources.source.Source. A missing or corrupt object raises CorruptError."""
 
     def __init__(
-        self, repository: Repository, backup: Backup, manifest: Manifest, data_key: Key | None
+        self,
+        repository: Repository,
+        backup: Backup,
+        manifest: Manifest,
+        data_key: Key | None,
+        check_kept: Callable[[], object] = lambda: None,
     ) -> None:
+        """`check_kept` raises if the backup is deleted, so that this is not taken for damage."""
+        self._check_kept = check_kept
         self.size_bytes = manifest.snapshot.size_bytes
         self.segments = manifest.segments
         self.flaws: dict[int, set[str]] = {}  # by segment, the objects that could not be used
@@ -246,6 +253,7 @@ class BackupReader:
         except NotFoundError:
             with missing_as_away():
                 self._repository.check_present()
+            self._check_kept()
             raise CorruptError(f"The object {key} is missing.", documents.DAMAGE_REMEDY) from None
 
 

@@ -6,6 +6,7 @@ Several processes may use a repository at once, without locks. Invariants:
   that outlives the deletion of its backup cannot bring that backup back.
 - BEGUN names all objects that the backup inherits, and is written before any object of its own. A
   sweep lists the objects first and the backups afterwards, so it sees every user of those objects.
+- Only a forced deletion writes DELETING beside the mark of a reader that lives (marks.py).
 
 All backups of a chain lie under the name that their volume had when it began. Those from after a
 rename have a mark with the new name, and an alias under that name leads to their directory. Where
@@ -24,13 +25,13 @@ import random
 import re
 import socket
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 from itertools import groupby, islice
 from typing import Any, TypeVar
 
-from curve_py.backup import documents, unreadable
+from curve_py.backup import documents, marks, unreadable
 from curve_py.backup.documents import ID_PATTERN, Document, Index, Manifest, Segment
 from curve_py.backup.layout import (
     BACKUP_KEY,
@@ -348,6 +349,10 @@ class Repository:
         """The backup as it is now, or nothing."""
         return self.stored(backup.volume, backup.backup_id)
 
+    def times(self, backup: Backup) -> marks.Times:
+        times: marks.Times = self.patience(partial(marks.times_of, self.objects, backup))
+        return times
+
     def _listed(self, prefix: str) -> list[str]:
         return list(self._keys(prefix))
 
@@ -456,23 +461,66 @@ class Repository:
 
     # --- Deleting -------------------------------------------------------------------------------
 
-    def delete(self, backups: list[Backup], *, thorough: bool = True) -> int:
+    def delete(
+        self,
+        backups: list[Backup],
+        *,
+        thorough: bool = True,
+        force: bool = False,
+        ended: Collection[str] = (),
+        spare: Callable[[Backup, str], None] | None = None,
+    ) -> int:
         """Deletes backups of one directory, and the objects that no other backup uses. Returns the
         bytes of those objects. `Sweep.unused` explains `thorough`. If an object cannot be deleted,
         it raises UnreadableError after it has deleted the others.
+
+        Without `force`, a backup stays if it has a reader that is not among the `ended` loads.
+        `spare` then gets both. Without `spare`, that ends the deletion with ConflictError.
         """
-        if not backups:
-            return 0
+        freed_bytes, doomed, refusal = 0, [], None
+        # The marked ones come first, so that a refusal leaves everything as it was.
+        for backup in sorted(backups, key=lambda each: not each.readers):
+            is_decided = force or DELETING in backup.files
+            with contextlib.nullcontext("") if is_decided else self._turn(backup, ended) as reader:
+                if not reader:
+                    freed_bytes += self._begin_deletion(backup)
+                    doomed.append(backup)
+                elif spare:
+                    spare(backup, reader)
+                else:
+                    refusal = marks.being_read(backup, reader)
+                    break
+        if doomed:
+            freed_bytes += self._finish_deletion(doomed, thorough)
+        if refusal:
+            raise refusal
+        return freed_bytes
+
+    @contextlib.contextmanager
+    def _turn(self, backup: Backup, ended: Collection[str]) -> Iterator[str]:
+        """Yields a reader of the backup, if it has one. New readers wait until the block ends."""
+        lease = marks.new_lease(marks.DELETE)
+        try:
+            with contextlib.suppress(*FULL_ERRORS):  # then no reader can write a mark either
+                marks.write_lease(self.objects, backup, lease)
+            yield marks.live_reader(self.objects, backup, self.times(backup), lease, ended)
+        finally:
+            marks.drop_lease(self.objects, backup, lease)
+
+    def _begin_deletion(self, backup: Backup) -> int:
+        """Returns the bytes that it had to free first."""
         freed_bytes = 0
-        for backup in backups:
-            try:
-                self.objects.put(backup.key(DELETING), b"")
-            except FULL_ERRORS:
-                if COMPLETE in backup.files:
-                    raise
-                freed_bytes += self._empty_unfinished(backup)
-                self.objects.put(backup.key(DELETING), b"")
-            self._try_delete(backup.key(BEGUN))  # if it stays, so does DELETING
+        try:
+            self.objects.put(backup.key(DELETING), b"")
+        except FULL_ERRORS:
+            if COMPLETE in backup.files:
+                raise
+            freed_bytes = self._empty_unfinished(backup)
+            self.objects.put(backup.key(DELETING), b"")
+        self._try_delete(backup.key(BEGUN))  # if it stays, so does DELETING
+        return freed_bytes
+
+    def _finish_deletion(self, backups: list[Backup], thorough: bool) -> int:
         sweep, directory = Sweep(self, backups), backups[0].volume
         unused = sweep.unused(thorough=thorough)
         failures = self.delete_objects(unused)
@@ -489,7 +537,7 @@ class Repository:
             failures += self.delete_objects(claims)
         if failures:
             raise failures[0]
-        return freed_bytes + sum(unused.values())
+        return sum(unused.values())
 
     def _empty_unfinished(self, backup: Backup) -> int:
         """Writes nothing. No backup can build on one that has lost BEGUN before it had COMPLETE."""
@@ -526,14 +574,6 @@ class Repository:
 
 def claims_prefix(volume: str) -> str:
     return f"claims/volumes/{volume}/"
-
-
-def being_restored(backup: Backup, reader: str) -> ConflictError:
-    return ConflictError(
-        f"Volume '{reader.partition('@')[2]}' is still being loaded from backup "
-        f"'{backup.name}', and would lose data without it.",
-        "Wait for the load (curve task list). If that volume is gone, use --force.",
-    )
 
 
 def _not_a_name(name: str) -> InvalidError:

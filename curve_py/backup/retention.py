@@ -1,12 +1,10 @@
 """Deletes the backups of a volume that its schedule no longer keeps.
 
-claims.py chooses them. A backup from which a volume is being loaded stays until a later run. Calls
-block and raise CurveError.
+claims.py chooses them. A backup that is being read stays until a later run. Calls block and raise
+CurveError.
 """
 
 from __future__ import annotations
-
-import contextlib
 
 from curve_py.backup.claims import Claim, Item, Renew
 from curve_py.backup.documents import Manifest
@@ -15,7 +13,6 @@ from curve_py.backup.links import origin_of
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Repository, claims_prefix
-from curve_py.errors import CorruptError
 
 THOROUGH_RUNS = 32  # one in so many also frees what no expired backup has used
 _CHECKED_AT_EACH_END = 2  # of the claimed backups; each passes both ends in its life
@@ -74,17 +71,8 @@ class Retention:
 
     def _delete(self, ids: set[str], notes: ClusterNotes) -> set[str]:
         """Returns the ids of those that are spared."""
-        unmarked = [
-            each
-            for each in self._repository.stored(self._newest.volume)
-            if each.backup_id in ids and (each.state == "deleting" or not each.readers)
-        ]
+        stored = self._repository.stored(self._newest.volume)
+        expired = [each for each in stored if each.backup_id in ids]
         # The random part of the id chooses, so the volumes of a policy take different turns.
         thorough = int(self._newest.backup_id.partition("-")[2], 16) % THOROUGH_RUNS == 0
-        with notes.deleting(unmarked) as restored:
-            unread = [each for each in unmarked if each.unique_name not in restored]
-            # The sweep has marked the backup that is in its way. The deletion stays unfinished
-            # until that backup expires too, and must not fail the runs that replace it.
-            with contextlib.suppress(CorruptError):
-                self._repository.delete(unread, thorough=thorough)
-        return ids - {each.backup_id for each in unread}
+        return {each.backup_id for each in notes.delete_unread(expired, thorough=thorough)}

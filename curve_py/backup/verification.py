@@ -7,13 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import closing, suppress
+from functools import partial
 
 from curve_py.backup.damage import Flaws, mark_affected
 from curve_py.backup.keys import Key
 from curve_py.backup.layout import BEGUN, DAMAGED, Backup
+from curve_py.backup.marks import VERIFY
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.reader import BackupReader, Step, data_key_of
+from curve_py.backup.reading import check_kept, reading
 from curve_py.backup.repository import Repository, check_complete
 from curve_py.errors import ConflictError, CorruptError, CurveError
 
@@ -34,14 +37,28 @@ def verify(
     """Returns a sentence for each missing or corrupt object. A failure stops `throttle`."""
     try:
         check_complete(backup)
-        repository.manifest(backup, BEGUN)
-        manifest = repository.manifest(backup)
     except ConflictError as error:
         return [error.message]
+    with reading(repository, notes, backup, VERIFY):
+        return _find_problems(repository, notes, backup, throttle, progress, key)
+
+
+def _find_problems(
+    repository: Repository,
+    notes: ClusterNotes,
+    backup: Backup,
+    throttle: Throttle,
+    progress: Callable[[int, int], None],
+    key: Key | None,
+) -> list[str]:
+    try:
+        repository.manifest(backup, BEGUN)
+        manifest = repository.manifest(backup)
     except CorruptError as error:
         return [error.message, *record_damage(repository, notes, backup, {})]
     data_key = data_key_of(manifest, key) if key else None
-    reader = BackupReader(repository, backup, manifest, data_key)
+    check_backup = partial(check_kept, repository, backup)
+    reader = BackupReader(repository, backup, manifest, data_key, check_backup)
     problems: list[str] = []
 
     def check(step: Step) -> int:

@@ -8,6 +8,7 @@ import math
 import threading
 import time
 from collections.abc import Iterator
+from functools import partial
 
 from curve_py.backup import unreadable
 from curve_py.backup.damage import mark_affected
@@ -15,6 +16,7 @@ from curve_py.backup.keys import parse_key
 from curve_py.backup.named import Call
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.reader import BackupReader, Piece, Step, missing_as_away
+from curve_py.backup.reading import DeletedError, await_deleters, check_kept
 from curve_py.backup.repository import Repository, check_complete
 from curve_py.errors import CurveError
 from curve_py.proto import transfer_pb2 as pb
@@ -31,13 +33,19 @@ class BackupSource(BackupReader):
         backup = repository.find(source.version)
         check_complete(backup)
         data_key = parse_key(source.secrets.data_key) if source.secrets.data_key else None
-        super().__init__(repository, backup, repository.manifest(backup), data_key)
+        check_backup = partial(check_kept, repository, backup)
+        super().__init__(repository, backup, repository.manifest(backup), data_key, check_backup)
         self._reader = f"{transfer.started_at_ms}@{transfer.name}"
         self._notes = ClusterNotes(repository, call)
         self._reporting = threading.Lock()
         self._marking = threading.Lock()  # no mark may arrive after the release
         self._next_mark = 0.0
         self._mark()
+        try:
+            await_deleters(repository, backup, self._reader)
+        except DeletedError:
+            self.release()
+            raise
 
     def pieces(self, step: Step, end: int) -> Iterator[Piece]:
         self._mark()

@@ -17,6 +17,7 @@ from csi_driver.share_server.helper import directories, ganesha
 from curve_py import types, user_files
 from curve_py.access import certificates
 from curve_py.backup.documents import DOCUMENT_BYTES_MAX, SEGMENTS_MAX
+from curve_py.backup.layout import LEASE_SECONDS
 from curve_py.backup.patience import PATIENCE_SECONDS
 from curve_py.backup.unreadable import LOAD_SUSPECT_SECONDS, SUSPECT_SECONDS
 from curve_py.bench import suites
@@ -166,6 +167,7 @@ def _backups() -> dict[str, str]:
         "backup_segments": count(SEGMENTS_MAX),
         "object_suspect": duration(SUSPECT_SECONDS),
         "load_suspect": duration(LOAD_SUSPECT_SECONDS),
+        "reader_lease": duration(LEASE_SECONDS),
         "download_patience": duration(PATIENCE_SECONDS),
         "image_layers": count(LAYERS_MAX),
         "archive_members": count(archives.MEMBERS_MAX),

@@ -26,7 +26,7 @@ def run(
     names: NamesArgument,
     url: FromOption = "",
     force: Annotated[
-        bool, typer.Option("--force", help="Also while a volume is being loaded from it.")
+        bool, typer.Option("--force", help="Also while it is being restored or verified.")
     ] = False,
     yes: YesOption = False,
     dir: AnyDirOption = None,  # noqa: A002

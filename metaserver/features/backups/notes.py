@@ -1,6 +1,6 @@
 """What the cluster knows about backups in repositories: damage, restores, and its own claims.
 
-Invariant: while one metaserver leads, it never admits both the deletion and a restore of a backup.
+Invariant: while one metaserver leads, it never admits both the deletion and a reader of a backup.
 Thread: the asyncio loop.
 """
 
@@ -13,8 +13,9 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from curve_py import clock
+from curve_py.backup.layout import LEASE_SECONDS
 from curve_py.backup.ownership import is_in_history
-from curve_py.errors import ConflictError
+from curve_py.errors import BusyError, ConflictError
 from curve_py.proto.meta_pb2 import ClusterInfo
 from curve_py.proto.transfer_pb2 import RemainingBackup
 from curve_py.service.incarnation import Incarnation
@@ -35,6 +36,7 @@ _DAY_MS = 86_400_000
 _SHOWN_MS = 30 * _DAY_MS  # after the last report; the repository may no longer exist
 _DELETING_SECONDS = 120.0  # by then, the repository itself shows the deletion
 _DELETING_MAX = 65536
+LEASES_MAX = 1024
 
 
 class Restore(NamedTuple):
@@ -52,6 +54,7 @@ class BackupNotes:
         self._from_file = incarnation
         self._deleting: dict[tuple[str, str], float] = {}  # until when, by URL and backup
         self._starting: list[Restore] = []  # their commands may not be applied yet
+        self._leases: dict[Restore, float] = {}  # until when, of readers that can write no mark
 
     # --- Damage ---------------------------------------------------------------------------------
 
@@ -95,14 +98,30 @@ class BackupNotes:
                 reader, ended = f"{load.started_at_ms}@{load.name}", load.transfer_id in table.ended
                 yield Restore(load.content.version, reader, load.volume_id, ended)
         yield from self._starting
+        now = clock.monotonic()
+        yield from (reader for reader, until in self._leases.items() if until > now)
 
-    @contextlib.contextmanager
-    def starting_restore(self, url: str, backup: str, volume_name: str) -> Iterator[None]:
-        """Raises ConflictError if a deletion came first."""
+    def lease(self, url: str, backup: str, reader: str, *, ended: bool) -> None:
+        """Takes, renews or ends a lease. Raises ConflictError if a deletion came first."""
+        now, lease = clock.monotonic(), Restore(backup, reader)
+        self._leases = {e: until for e, until in self._leases.items() if until > now and e != lease}
+        if ended:
+            return
+        self._check_not_deleting(url, backup)
+        if len(self._leases) >= LEASES_MAX:
+            raise BusyError(f"The cluster keeps backups for {LEASES_MAX} readers.", "Try again.")
+        self._leases[lease] = now + LEASE_SECONDS
+
+    def _check_not_deleting(self, url: str, backup: str) -> None:
         if self._deleting.get((url, backup), 0.0) > clock.monotonic():
             raise ConflictError(
                 f"Backup '{backup}' is being deleted.", "Choose another one: curve backup list"
             )
+
+    @contextlib.contextmanager
+    def starting_restore(self, url: str, backup: str, volume_name: str) -> Iterator[None]:
+        """Raises ConflictError if a deletion came first."""
+        self._check_not_deleting(url, backup)
         self._starting.append(restore := Restore(backup, f"0@{volume_name}"))
         try:
             yield

@@ -354,7 +354,7 @@ async def delete_backup(
     name: shapes.PathName,
     url: Annotated[str, Query(min_length=1, max_length=URL_CHARACTERS_MAX)],
 ) -> BackupDeletion:
-    """Deletes VOLUME@SNAPSHOT or VOLUME@ID, unless a volume is being loaded from it."""
+    """Deletes VOLUME@SNAPSHOT or VOLUME@ID, unless it is being restored or verified."""
     access = await access_to(cluster, await cluster.current_state(), url, credentials)
     call = blocking_call(cluster.client)
     catalog = await off_loop(lambda: _Catalog(access, call))

@@ -19,6 +19,7 @@ import zstandard
 
 from curve_py import clock
 from curve_py.access.key import Role
+from curve_py.backup.layout import LEASE
 from curve_py.backup.links import chain_of_volume
 from curve_py.errors import BusyError, ConflictError, InvalidError
 from curve_py.proto import keys_pb2
@@ -167,11 +168,17 @@ class BackupCalls(Calls):
         names = [*request.deleting, *(n for e in request.damaged for n in (e.backup, e.name))]
         names += [*request.deleted, *(each.backup for each in request.remaining)]
         names += [request.deleted_name] if request.deleted_name else []
+        reading = request.reading if request.HasField("reading") else None
+        names += [reading.backup] if reading else []
+        if reading and not LEASE.fullmatch(reading.reader):
+            raise InvalidError("A reader's lease is named TIME@_PURPOSE-TOKEN.")
         if len(request.url) > URL_CHARACTERS_MAX or not all(map(_BACKUP.fullmatch, names)):
             raise InvalidError(
                 f"A backup is named VOLUME@ID, at a URL of at most {URL_CHARACTERS_MAX} characters."
             )
         state, notes = await self._replicator.read_barrier(), self._backup_notes
+        if reading:
+            notes.lease(request.url, reading.backup, reading.reader, ended=reading.ended)
         notes.spare(request.url, request.spared)
         needed = notes.begin_deleting(request.url, set(request.deleting))
         damaged = [
@@ -230,7 +237,8 @@ def _volume_of(state: MetaState, damaged: pb.DamagedBackup) -> Volume | None:
 
 
 def _restore_message(state: MetaState, restore: Restore) -> pb.BackupRestore:
-    reader = restore.reader if is_visible(state, restore.volume_id) else "0@(hidden)"
+    is_shown = LEASE.fullmatch(restore.reader) or is_visible(state, restore.volume_id)
+    reader = restore.reader if is_shown else "0@(hidden)"
     return pb.BackupRestore(backup=restore.backup, reader=reader, ended=restore.ended)
 
 
