@@ -79,7 +79,8 @@ bool Comparisons::is_expected(const StoreId& member) const {
 
 void Comparisons::compare(Copyset& copyset, const ChunkKey& chunk, Comparison::Cause cause,
                           const std::shared_ptr<const void>& check,
-                          std::function<void(Comparison&, Code)> done) {
+                          std::function<void(Comparison&, Code)> done,
+                          std::span<const StoreId> excused) {
   auto made = std::make_unique<Comparison>();
   Comparison& comparison = *made;
   const bool verify = check != nullptr;
@@ -95,7 +96,8 @@ void Comparisons::compare(Copyset& copyset, const ChunkKey& chunk, Comparison::C
     const StoreId& member = config.members[i].store;
     if (config.members[i].role != raft::MemberRole::kVoter) continue;
     comparison.members.push_back(member);
-    if (is_expected(member)) comparison.awaited.push_back(member);
+    if (is_expected(member) && std::ranges::find(excused, member) == excused.end())
+      comparison.awaited.push_back(member);
   }
   comparisons_.emplace(comparison.id, std::move(made));
   DigestCommand command;
@@ -258,10 +260,13 @@ void Comparisons::accept(const StoreId& store, const ChunkDigestBody& body, cons
   auto it = comparisons_.find(body.id);
   if (it == comparisons_.end()) return;
   Comparison& comparison = *it->second;
-  const bool member = std::find(comparison.members.begin(), comparison.members.end(), store) !=
-                      comparison.members.end();
-  if (!member || body.copyset != comparison.copyset || body.chunk != comparison.chunk.chunk) return;
-  if (body.damaged_blocks == kNotNow) return end(body.id, Code::kBusy);
+  const bool awaited = std::ranges::find(comparison.awaited, store) != comparison.awaited.end();
+  if (!awaited || body.copyset != comparison.copyset || body.chunk != comparison.chunk.chunk)
+    return;
+  if (body.damaged_blocks == kNotNow) {
+    comparison.refuser = store;
+    return end(body.id, Code::kBusy);
+  }
   comparison.answers[store] = {body.damaged_blocks, digests, empty};
   if (has_all(comparison)) end(body.id, Code::kOk);
 }
@@ -279,8 +284,10 @@ void Comparisons::peer_closed(const StoreId& peer) {
   for (const auto& [id, comparison] : comparisons_) {
     const auto& awaited = comparison->awaited;
     if (std::find(awaited.begin(), awaited.end(), peer) != awaited.end() &&
-        !comparison->answers.contains(peer))
+        !comparison->answers.contains(peer)) {
+      comparison->refuser = peer;
       lost.push_back(id);
+    }
   }
   for (uint64_t id : lost) end(id, Code::kBusy);
 }

@@ -7,6 +7,8 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
+#include <span>
 #include <vector>
 
 #include "native/copyset/scrub/chunk_digest.h"
@@ -34,7 +36,8 @@ struct Comparison {
   ChunkKey chunk;
   uint64_t deadline_ns = 0;
   std::vector<StoreId> members;
-  std::vector<StoreId> awaited;  // the members that can answer
+  std::vector<StoreId> awaited;    // the members that can answer; no other answer counts
+  std::optional<StoreId> refuser;  // the member that has ended it with kBusy
   std::map<StoreId, Answer> answers;
   std::function<void(Comparison&, Code)> done;
 };
@@ -52,9 +55,11 @@ class Comparisons {
   bool idle() const { return readers_.empty() && digests_.empty(); }
 
   // On the leader. For a volume `check`, each replica also reads the chunk from its device.
+  // The `excused` members are not waited for.
   void compare(Copyset& copyset, const ChunkKey& chunk, Comparison::Cause cause,
                const std::shared_ptr<const void>& check = {},
-               std::function<void(Comparison&, Code)> done = {});
+               std::function<void(Comparison&, Code)> done = {},
+               std::span<const StoreId> excused = {});
   // For each block, the digest that most replicas hold; in a tie, that of `self`.
   static Digests most(const Comparison& comparison, const StoreId& self);
   void look_soon();

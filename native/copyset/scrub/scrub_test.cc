@@ -152,6 +152,65 @@ TEST_F(SimulatedScrub, AnOddLeaderThatReadsSlowlyIsBroughtBack) {
   run_until([] {}, [&] { return contents(0) == contents(1) && contents(1) == contents(2); });
 }
 
+// One follower differs in the copyset's last written chunk, and the other one is not heard.
+struct BesideASilentReplica : SimulatedScrub {
+  void SetUp() override {
+    SimulatedScrub::SetUp();
+    written = write_chunks(0);
+    run_until([] {}, [&] { return in_step(); });
+    checkpoint_all();
+    close_client();
+    stop_servers();
+    while (base::copyset_id(kPool, base::copyset_index(5, last, kCopysets)) != copyset) --last;
+    change_store(odd, [&](chunkstore::ChunkStore& store) {
+      store.clear(copyset, {5, last}, 0, 0xffff, 1);
+    });
+    start_servers();
+    run_until([] {}, [&] { return in_step() && leader_of(copyset) == leader; });
+  }
+  void expect_both_told_apart(const StoreId& unheard) {
+    std::optional<CheckReport> ended;
+    run_until(
+        [&] {
+          servers[leader]->check_volume(request(), [&](const CheckReport& got) { ended = got; });
+        },
+        [] { return true; });
+    // A comparison waits 60 s for a replica.
+    for (int i = 0; i < 10 && !ended; ++i) {
+      const uint64_t until_ns = world->now_ns() + 10 * kSecond;
+      run_until([] {}, [&] { return ended || world->now_ns() > until_ns; });
+    }
+    slow_disk(silent, 0, 1);
+    if (!ended) {
+      stop_servers();
+      FAIL() << "the check waits for the silent replica again and again";
+    }
+    const CheckReport& report = *ended;
+    EXPECT_EQ(report.code, Code::kOk);
+    EXPECT_EQ(report.chunks, written);
+    ASSERT_EQ(report.differences.size(), 2u);
+    const auto &first = report.differences[0], &second = report.differences[1];
+    EXPECT_TRUE(first.missing && first.store == unheard && first.blocks == 0);
+    EXPECT_TRUE(!second.missing && second.store == servers[odd]->store_id());
+    EXPECT_EQ(second.chunk, last);
+    EXPECT_EQ(second.blocks, 1u);
+  }
+  const int leader = static_cast<int>(copyset & 0xffffffff) % 3;
+  const int odd = (leader + 1) % 3, silent = (leader + 2) % 3;
+  uint32_t written = 0, last = kChunks - 1;
+};
+
+TEST_F(BesideASilentReplica, ThatIsDownADifferenceIsFound) {
+  const StoreId unheard = servers[silent]->store_id();
+  stop_server(silent);
+  expect_both_told_apart(unheard);
+}
+
+TEST_F(BesideASilentReplica, ThatLagsADifferenceIsFoundAfterOneWait) {
+  slow_disk(silent, 3600 * kSecond, 100'000, "data");
+  expect_both_told_apart(servers[silent]->store_id());
+}
+
 // R5: a pass writes in place what the log has, and no page has its checksum before the checkpoint.
 TEST_F(SimulatedScrub, WhatAPassLeftWhenItWasCutOffIsNoDamage) {
   auto old = pattern(kBlockBytes, 1), newer = pattern(kSectorBytes, 2);

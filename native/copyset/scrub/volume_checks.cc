@@ -14,6 +14,16 @@ namespace {
 // control queue with fences, which must not be crowded out (R12).
 constexpr uint32_t kChecksAtOnce = 4, kEmptyAtOnce = 16, kInterruptionsMax = 64;
 
+void add_once(std::vector<StoreId>& stores, const StoreId& store) {
+  if (std::ranges::find(stores, store) == stores.end()) stores.push_back(store);
+}
+
+bool is_reported_missing(const CheckReport& report, const StoreId& store) {
+  return std::ranges::any_of(report.differences, [&](const CheckReport::Difference& each) {
+    return each.missing && each.store == store;
+  });
+}
+
 bool has_region(const CheckRequest& request, uint32_t region) {
   return base::copyset_index(request.placement_id, region, request.copysets) ==
          static_cast<uint32_t>(request.copyset);
@@ -40,8 +50,9 @@ struct VolumeChecks::Check {
   CheckRequest request;
   CheckReport report;
   uint32_t next_chunk = 0, interruptions = 0;
-  std::vector<LayerId> layers;  // from the top; each is checked as a whole, the last one first
-  std::vector<ChunkKey> again;  // with the next tick
+  std::vector<LayerId> layers;   // from the top; each is checked as a whole, the last one first
+  std::vector<ChunkKey> again;   // with the next tick
+  std::vector<StoreId> excused;  // they have held it up, so it no longer waits for them
   LayerId top = 0;
   uint32_t running = 0;  // an empty chunk counts 1, another as many as make kEmptyAtOnce
   bool ended = false;
@@ -155,11 +166,13 @@ bool VolumeChecks::check_chunk(const std::shared_ptr<Check>& check, const ChunkK
   }
   const uint32_t counts = is_empty(*copyset, key) ? 1 : kEmptyAtOnce / kChecksAtOnce;
   check->running += counts;
-  comparisons_.compare(*copyset, key, Comparison::Cause::kRequest, check,
-                       [this, check, counts](Comparison& comparison, Code code) {
-                         check->running -= counts;
-                         checked(check, comparison, code);
-                       });
+  comparisons_.compare(
+      *copyset, key, Comparison::Cause::kRequest, check,
+      [this, check, counts](Comparison& comparison, Code code) {
+        check->running -= counts;
+        checked(check, comparison, code);
+      },
+      check->excused);
   return true;
 }
 
@@ -180,9 +193,13 @@ void VolumeChecks::skip_empty_chunks(Check& check, const Comparison& comparison)
 
 void VolumeChecks::checked(const std::shared_ptr<Check>& check, Comparison& comparison, Code code) {
   CheckReport& report = check->report;
-  // A replica was backfilled or restarted during the comparison, which is therefore repeated.
+  // A replica was backfilled or restarted during the comparison, which is therefore repeated. If a
+  // follower keeps doing that, the others are compared without it.
+  const bool has_patience = check->interruptions < kInterruptionsMax;
+  const bool by_follower = comparison.refuser && *comparison.refuser != store_.id;
+  if (by_follower && !has_patience) add_once(check->excused, *comparison.refuser);
   if (code == Code::kBusy && !comparisons_.stopped() && report.code == Code::kOk &&
-      check->interruptions < kInterruptionsMax) {
+      (has_patience || by_follower)) {
     check->again.push_back(comparison.chunk);
     comparisons_.look_soon();
     return;
@@ -194,6 +211,10 @@ void VolumeChecks::checked(const std::shared_ptr<Check>& check, Comparison& comp
   report.chunks += comparison.chunk.volume == check->top;
   skip_empty_chunks(*check, comparison);
   report.replicas = std::max<uint64_t>(report.replicas, comparison.members.size());
+  // Each further chunk would wait as long for a follower that lags.
+  for (const StoreId& member : comparison.awaited)
+    if (member != store_.id && !comparison.answers.contains(member))
+      add_once(check->excused, member);
   const Digests wanted = Comparisons::most(comparison, store_.id);
   for (const StoreId& member : comparison.members) {
     CheckReport::Difference difference;
@@ -201,6 +222,7 @@ void VolumeChecks::checked(const std::shared_ptr<Check>& check, Comparison& comp
     difference.chunk = comparison.chunk.chunk;
     const auto answer = comparison.answers.find(member);
     difference.missing = answer == comparison.answers.end();
+    if (difference.missing && is_reported_missing(report, member)) continue;
     if (!difference.missing) {
       for (uint32_t block = 0; block < kBlocksPerChunk; ++block)
         difference.blocks += answer->second.digests[block] != wanted[block];

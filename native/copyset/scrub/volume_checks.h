@@ -1,5 +1,6 @@
 // VolumeChecks serves `curve volume check`. It compares, chunk by chunk, all that the replicas of
-// one copyset hold in the layers that a volume reads, and reports the differences.
+// one copyset hold in the layers that a volume reads, and reports the differences. A replica
+// that is not heard is reported once, as `missing`, and the others are compared without it.
 #pragma once
 
 #include "native/copyset/scrub/comparisons.h"
