@@ -23,7 +23,8 @@ DIFFERENCES_EXIT = 3
 def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
     """Read the written data of a volume from every replica and compare it, also while it is in use.
 
-    Exit code 3 when replicas differ, are damaged or do not answer, or a copyset cannot be checked.
+    Exit code 3 when replicas differ or are damaged, or when the check is incomplete. A replica that
+    does not answer is reported as not compared, and is no difference.
     """
     output = Output(json)
     names = Names(ClusterDirectory(dir))
@@ -38,7 +39,10 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
         "copysets": len(checks) - len(unchecked),
         "chunks": chunks,
         "differences": [asdict(difference) for difference in found],
-        "unchecked": [{"copyset_id": c.copyset_id, "message": c.error} for c in unchecked],
+        "unchecked": [
+            {"copyset_id": check.copyset_id, "message": check.error, "unheard": list(check.unheard)}
+            for check in unchecked
+        ],
     }
     if not found and not unchecked:
         output.result(
@@ -54,7 +58,7 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
         data,
         ("copyset", "#chunk", "store", "what"),
         [(each.copyset_id, each.chunk, each.store_id, _what(each)) for each in found],
-        empty=f"What could be compared of {name} agrees: {compared}."
+        empty=f"The check is incomplete. What could be compared of {name} agrees: {compared}."
         if chunks
         else f"Nothing of {name} could be compared.",
     )
@@ -62,8 +66,6 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
 
 
 def _what(difference: ReplicaDifference) -> str:
-    if difference.missing:
-        return "no answer, or being filled"
     parts = []
     if difference.blocks:
         parts.append(f"{difference.blocks} blocks differ from most replicas")

@@ -25,7 +25,7 @@ class ReplicaDifference:
     copyset_id: int
     store_id: str
     chunk: int
-    missing: bool
+    missing: bool  # always False: see `CopysetCheck.unheard`
     blocks: int
     damaged_blocks: int
 
@@ -39,6 +39,7 @@ class CopysetCheck:
     replicas: int
     differences: tuple[ReplicaDifference, ...]
     error: str  # not empty: why it was not compared to its end
+    unheard: tuple[str, ...] = ()  # the stores whose replicas were not compared; `error` says so
 
 
 def _missing(copyset: pb.Copyset) -> list[str]:
@@ -95,6 +96,7 @@ def _check_copyset(name: str, copyset_id: int) -> Operation[CopysetCheck]:
         return CopysetCheck(copyset_id, 0, 0, (), error)
     request = pb.CheckCopysetRequest(name=name, copyset_id=copyset_id)
     answer = yield Rpc("CheckCopyset", request)
+    unheard = sorted({each.store_id for each in answer.differences if each.missing})
     return CopysetCheck(
         copyset_id,
         answer.chunks,
@@ -104,6 +106,19 @@ def _check_copyset(name: str, copyset_id: int) -> Operation[CopysetCheck]:
                 ReplicaDifference, each, copyset_id=copyset_id, store_id=uuid_text(each.store_id)
             )
             for each in answer.differences
+            if not each.missing
         ),
-        answer.error,
+        answer.error or _unheard_text(unheard, listed.copysets),
+        tuple(map(uuid_text, unheard)),
+    )
+
+
+def _unheard_text(store_ids: Sequence[bytes], copysets: Sequence[pb.Copyset]) -> str:
+    if not store_ids:
+        return ""
+    addresses = {r.store_id: r.data_address for copyset in copysets for r in copyset.replicas}
+    places = ", ".join(addresses.get(each) or uuid_text(each) for each in store_ids)
+    return (
+        f"Not compared: no answer from {places}, which may be down, restarting or catching up. "
+        "Check again later."
     )

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.proto.common_pb2 import ReplicaDifference
 from curve_py.types import CHUNK_BYTES, copyset_text, uuid_text
 from metaserver.domain.event_texts import Text
 from metaserver.domain.ports import CheckOutcome, ChunkserverGateway, UnreachableError, VolumeExtent
@@ -114,6 +115,8 @@ class Inspections:
         )
         trouble = "nobody leads it"
         hint: bytes | None = None
+        # The store repairs what an interrupted attempt has found, so the next may not see it.
+        found: dict[tuple[bytes, int], ReplicaDifference] = {}
         for attempt in range(_ATTEMPTS):
             store_id = self._whom_to_ask(copyset_id, hint, attempt)
             try:
@@ -121,17 +124,23 @@ class Inspections:
             except UnreachableError as error:
                 trouble, hint = str(error).rstrip("."), None
             else:
+                found |= {(e.store_id, e.chunk): e for e in outcome.differences if not e.missing}
                 if outcome.led and not outcome.error:
+                    unheard = [each for each in outcome.differences if each.missing]
                     return pb.CopysetCheck(
                         copyset_id=copyset_id,
                         chunks=outcome.chunks,
                         replicas=outcome.replicas,
-                        differences=outcome.differences,
+                        differences=[*found.values(), *unheard],
                     )
                 trouble = outcome.error if outcome.led else "nobody leads it"
                 hint = outcome.leader
             await asyncio.sleep(_PAUSE_SECONDS)
-        return pb.CopysetCheck(copyset_id=copyset_id, error=f"It cannot be checked: {trouble}.")
+        return pb.CopysetCheck(
+            copyset_id=copyset_id,
+            differences=found.values(),
+            error=f"It cannot be checked: {trouble}.",
+        )
 
     async def _ask(self, store_id: bytes, extent: VolumeExtent, copyset_id: int) -> CheckOutcome:
         address = self._replicator.state.chunkservers[store_id].admin_address

@@ -291,6 +291,32 @@ def test_a_copyset_that_could_not_be_checked_is_no_agreement(
     assert (told["copysets"], told["differences"], len(told["unchecked"])) == (0, [], 2)
 
 
+@pytest.mark.parametrize("differs", [False, True])
+def test_a_replica_that_is_not_heard_is_no_difference(
+    meta: FakeMeta, capsys: pytest.CaptureFixture[str], differs: bool
+) -> None:
+    silent, odd = bytes([1] * 16), bytes([2] * 16)
+    replicas = [pb.CopysetReplica(store_id=silent, data_address="far:1")]
+    found = [{"store_id": silent, "chunk": chunk, "missing": True} for chunk in range(2)]
+    if differs:
+        found.append({"store_id": odd, "chunk": 1, "blocks": 5})
+    meta.answers |= {
+        "GetVolume": pb.Volume(pool_id=1),
+        "ListCopysets": pb.ListCopysetsResponse(copysets=[{"id": 1 << 32, "replicas": replicas}]),
+        "CheckCopyset": pb.CopysetCheck(chunks=4, differences=found),
+    }
+    assert main(["volume", "check", "v"]) == 3
+    said = capsys.readouterr()
+    assert "Copyset 1.0: Not compared: no answer from far:1," in said.err
+    assert ("5 blocks differ" if differs else "The check is incomplete.") in said.out
+    assert main(["volume", "check", "v", "--json"]) == 3
+    told = json.loads(capsys.readouterr().out)
+    assert [each["blocks"] for each in told["differences"]] == ([5] if differs else [])
+    [unchecked] = told["unchecked"]
+    assert unchecked["unheard"] == ["01010101-0101-0101-0101-010101010101"]
+    assert told["copysets"] == 0
+
+
 def test_a_majority_that_is_down_is_said_at_once(
     meta: FakeMeta, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:

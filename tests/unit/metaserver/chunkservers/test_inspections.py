@@ -97,11 +97,29 @@ async def test_a_copyset_is_checked_by_its_leader(cluster: Cluster) -> None:
     assert (answer.copyset_id, answer.chunks, answer.replicas, answer.error) == (copyset, 64, 3, "")
     assert [(d.store_id, d.chunk, d.blocks) for d in answer.differences] == [(other.store_id, 3, 4)]
     # It leads elsewhere by now: the hint is followed.
+    leader.differences = []
     for store in cluster.stores:
         store.leads = lambda c, store=store: store is other
         store.leader_of = lambda c: other.store_id
     answer = await check(cluster, copyset)
     assert (answer.chunks, len(answer.differences), answer.error) == (64, 0, "")
+
+
+async def test_an_interrupted_check_keeps_its_differences(cluster: Cluster) -> None:
+    await cluster.create("a")
+    copyset = 1 << 32
+    leader = next(store for store in cluster.stores if store.leads(copyset))
+    other = next(store for store in cluster.stores if store is not leader)
+    found = {"store_id": other.store_id, "damaged_blocks": 0}
+    leader.differences = [
+        {**found, "chunk": 3, "missing": False, "blocks": 4},
+        {**found, "chunk": 5, "missing": True, "blocks": 0},
+    ]
+    for store in cluster.stores:
+        store.leads = lambda c, store=store: store is other
+        store.leader_of = lambda c: other.store_id
+    answer = await check(cluster, copyset)
+    assert ([(d.chunk, d.blocks) for d in answer.differences], answer.error) == ([(3, 4)], "")
 
 
 async def test_a_copyset_that_cannot_be_checked_says_why(cluster: Cluster) -> None:
