@@ -176,10 +176,7 @@ struct BesideASilentReplica : SimulatedScrub {
         },
         [] { return true; });
     // A comparison waits 60 s for a replica.
-    for (int i = 0; i < 10 && !ended; ++i) {
-      const uint64_t until_ns = world->now_ns() + 10 * kSecond;
-      run_until([] {}, [&] { return ended || world->now_ns() > until_ns; });
-    }
+    for (int i = 0; i < 100 && !ended; ++i) wait(kSecond);
     slow_disk(silent, 0, 1);
     if (!ended) {
       stop_servers();
@@ -207,8 +204,10 @@ TEST_F(BesideASilentReplica, ThatIsDownADifferenceIsFound) {
 }
 
 TEST_F(BesideASilentReplica, ThatLagsADifferenceIsFoundAfterOneWait) {
-  slow_disk(silent, 3600 * kSecond, 100'000, "data");
+  slow_disk(silent, 3600 * kSecond, 5'000'000, "data");  // a read takes minutes
   expect_both_told_apart(servers[silent]->store_id());
+  kill_server(silent);  // a stop would wait for its reads
+  start_again(silent);
 }
 
 // R5: a pass writes in place what the log has, and no page has its checksum before the checkpoint.
