@@ -29,6 +29,14 @@ cdef extern from "native/replica/history.h" namespace "curve::replica" nogil:
     cdef cppclass Mark:
         uint64_t era, run, sequence
 
+cdef extern from "native/copyset/layers/census.h" namespace "curve::copyset" nogil:
+    cdef cppclass OwnerSpace:
+        uint64_t owner, total, head, shared, live, live_unshared
+    cdef cppclass SpaceCensus:
+        uint64_t used_blocks
+        cbool is_done()
+        vector[OwnerSpace] owners()
+
 cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
     struct VolumeIo:
         uint64_t volume_id, reads, writes, read_bytes, written_bytes, read_ns, write_ns
@@ -228,6 +236,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         optional[vector[LayerName]] layer_names(uint64_t copyset)
         optional[uint64_t] freed_blocks(uint64_t copyset, uint64_t snapshot)
         optional[CopysetDescription] describe(uint64_t copyset, uint64_t from_id)
+        cbool count_space(uint64_t copyset, SpaceCensus& census)
         void fail_load_waits(uint64_t base)
         uint64_t transfer(uint64_t copyset, const StoreId& to)
         uint64_t join(vector[uint64_t] copysets, bint again)
@@ -297,6 +306,7 @@ _TRACE_STAGES = ("client", "network", "queue", "log", "follower", "commit", "ans
 _IO_PATHS = ("file", "block", "nvme-passthrough")  # io::IoPath
 _UNFIT_CAUSES = ("", "link", "disk", "deposed")  # Unfitness::Cause
 _BLOCK_BYTES = 65536
+_SECTOR_BYTES = 4096
 
 
 cdef StoreId _to_id(value) except *:
@@ -799,6 +809,26 @@ cdef class StoreServer:
         with nogil:
             blocks = node.freed_blocks(copyset, snapshot_id)
         return blocks.value() * _BLOCK_BYTES if blocks.has_value() else None
+
+    def count_space(self, uint64_t copyset):
+        cdef StoreNode* node
+        cdef SpaceCensus census
+        cdef vector[OwnerSpace] owners
+        cdef OwnerSpace each
+        cdef cbool is_here
+        while not census.is_done():
+            yield None
+            node = self._open()
+            with nogil:
+                is_here = node.count_space(copyset, census)
+            if not is_here:
+                return
+        owners = census.owners()
+        rows = {}
+        for each in owners:
+            rows[each.owner] = (each.total * _SECTOR_BYTES, each.head * _SECTOR_BYTES, each.shared * _SECTOR_BYTES,
+                                each.live * _SECTOR_BYTES, each.live_unshared * _SECTOR_BYTES)
+        yield census.used_blocks * _BLOCK_BYTES, rows
 
     def describe(self, uint64_t copyset, uint64_t from_id):
         cdef StoreNode* node = self._open()

@@ -6,6 +6,7 @@ curve_library(copyset
           space/fence_space.cc space/follower_space.cc space/full_stores.cc space/headroom.cc space/reservations.cc space/shortage.cc space/wait_queue.cc
           flush/backpressure.cc flush/block_writer.cc flush/checkpoint_records.cc flush/flusher.cc flush/log_window.cc flush/plan.cc flush/unmapper.cc
           backfill/journal.cc backfill/page_refills.cc backfill/plan.cc backfill/source.cc backfill/target.cc
+          layers/census.cc
           layers/description.cc layers/jobs.cc layers/mover.cc layers/usage.cc layers/write_holds.cc
           fitness/disk_gauge.cc fitness/fitness.cc
           frontend/fair_queues.cc frontend/frontend.cc frontend/load_waits.cc frontend/merges.cc frontend/reads.cc frontend/sessions.cc frontend/trace.cc frontend/writes.cc

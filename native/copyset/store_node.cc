@@ -431,8 +431,15 @@ IoCounters StoreNode::take_io_counters(ByCopyset by) {
 uint64_t StoreNode::mapped_blocks(VolumeId volume) {
   uint64_t out = 0;
   if (state_->stopped || !state_->thread->running()) return out;
-  state_->thread->call_and_wait([&] { out = state_->server->mapped_blocks(volume); });
+  state_->thread->call_and_wait([&] { out = state_->server->mapped_blocks(volume, true); });
   return out;
+}
+
+bool StoreNode::count_space(CopysetId copyset, SpaceCensus& census) {
+  bool is_here = false;
+  if (state_->stopped || !state_->thread->running()) return is_here;
+  state_->thread->call_and_wait([&] { is_here = state_->server->count_space(copyset, census); });
+  return is_here;
 }
 
 }  // namespace curve::copyset

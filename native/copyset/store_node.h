@@ -83,6 +83,7 @@ class StoreNode {
   std::optional<std::vector<LayerName>> layer_names(CopysetId copyset);        // blocks briefly
   std::optional<uint64_t> freed_blocks(CopysetId copyset, VolumeId snapshot);  // likewise
   std::optional<CopysetDescription> describe(CopysetId copyset, uint64_t from_id);  // likewise
+  bool count_space(CopysetId copyset, SpaceCensus& census);                         // likewise
   void fail_load_waits(VolumeId base);
   uint64_t transfer(CopysetId copyset, const StoreId& to);
   uint64_t join(std::vector<CopysetId> copysets, bool again);

@@ -22,6 +22,8 @@
 
 namespace curve::copyset {
 
+class SpaceCensus;
+
 class StoreServer {
  public:
   // kExists where a complete store is, or a log that was in use. The superblocks come last: cut off
@@ -75,6 +77,8 @@ class StoreServer {
   std::optional<FreedSpace> freed_space(CopysetId copyset, VolumeId snapshot,
                                         uint32_t from_chunk = 0) const;  // if deleted
   std::optional<CopysetDescription> describe(CopysetId copyset, uint64_t from_id) const;
+  // Takes the next step of the census. False: this store has no replica of the copyset.
+  bool count_space(CopysetId copyset, SpaceCensus& census) const;
   // R17. `report` gets each miss at once, and twice a second while its request waits.
   void on_misses(std::function<void(std::vector<Miss>)> report);
   // The requests that wait for this base now end with kNotLoaded.
@@ -112,8 +116,8 @@ class StoreServer {
   void cancel(uint64_t ticket);  // a check or a trace: it is done soon, a check as kCancelled
   ServerStatus status(bool with_copysets) const;
   uint64_t syncs_started() const;  // of its counters, without the cost of all the rest
-  uint64_t mapped_blocks(
-      VolumeId volume) const;  // physical space of a volume on this store, in blocks
+  // Of all replicas here; `with_unflushed`, also the blocks that the next flush will map.
+  uint64_t mapped_blocks(VolumeId volume, bool with_unflushed = false) const;
   replica::Replica& replica();
 
   // For tests and the simulation: maps, reference counts and free space agree,

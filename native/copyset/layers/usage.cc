@@ -19,7 +19,7 @@ uint64_t blocks_where(uint64_t blocks, uint8_t page, Test test) {
   return found;
 }
 
-constexpr uint32_t kChunksPerStep = 128;
+constexpr uint32_t kChunksPerStep = 128, kUnflushedChunksMax = 16;
 constexpr uint64_t kWholePage = (uint64_t{1} << chunkstore::kBlocksPerPage) - 1;
 
 uint64_t blocks_with_data(const Store& store, const Copyset& copyset,
@@ -30,9 +30,24 @@ uint64_t blocks_with_data(const Store& store, const Copyset& copyset,
   });
 }
 
-int sectors_taken(uint16_t data, bool packed) {
-  const int count = std::popcount(data);
-  return count == 0 || (packed && count <= chunkstore::kCellsMax) ? count : kSectorsPerBlock;
+// The sectors that the next flush will add to a layer. The limit keeps one turn of the loop short,
+// so many scattered writes count only in part until then.
+uint64_t unflushed_sectors(const Store& store, const Copyset& copyset, LayerId layer) {
+  uint64_t sectors = 0;
+  auto chunk = copyset.overlay.chunk_after(ChunkKey{layer - 1, UINT32_MAX});
+  for (uint32_t left = kUnflushedChunksMax; left != 0 && chunk && chunk->volume == layer; --left) {
+    for (uint8_t page = 0; page < chunkstore::kPagesPerChunk; ++page) {
+      const uint64_t mapped = store.chunks.mapped_in_page({copyset.id, *chunk, page});
+      blocks_where(kWholePage & ~mapped, page, [&](uint32_t block) {
+        if (!copyset.overlay.has_block(*chunk, block)) return false;
+        sectors += sectors_taken(coverage_of(store, copyset, *chunk, block).data,
+                                 is_packed(store, copyset, *chunk, block));
+        return true;
+      });
+    }
+    chunk = copyset.overlay.chunk_after(chunk);
+  }
+  return sectors;
 }
 
 // What one block of the layer frees. Without a child, the layer is dropped.
@@ -72,13 +87,23 @@ int freed_in_page(const Store& store, const Copyset& copyset, const chunkstore::
 
 }  // namespace
 
-uint64_t blocks_of(const Store& store, const Copyset& copyset, VolumeId name) {
+int sectors_taken(uint16_t data, bool packed) {
+  const int count = std::popcount(data);
+  return count == 0 || (packed && count <= chunkstore::kCellsMax) ? count : kSectorsPerBlock;
+}
+
+uint64_t blocks_of(const Store& store, const Copyset& copyset, VolumeId name, bool with_unflushed) {
+  const auto of_layer = [&](LayerId id) {
+    const uint64_t sectors = with_unflushed ? unflushed_sectors(store, copyset, id) : 0;
+    return store.chunks.mapped_blocks(copyset.id, id) +
+           (sectors + kSectorsPerBlock - 1) / kSectorsPerBlock;
+  };
   const Layer* named = copyset.layers.named(name);
-  if (!named) return store.chunks.mapped_blocks(copyset.id, name);
-  if (!named->is_head()) return store.chunks.mapped_blocks(copyset.id, named->id);
+  if (!named) return of_layer(name);
+  if (!named->is_head()) return of_layer(named->id);
   uint64_t blocks = 0;
   for (const auto& [id, layer] : copyset.layers.all())
-    if (layer.owner == name) blocks += store.chunks.mapped_blocks(copyset.id, id);
+    if (layer.owner == name) blocks += of_layer(id);
   return blocks;
 }
 

@@ -7,9 +7,13 @@
 
 namespace curve::copyset {
 
+// The space of a block that has these sectors.
+int sectors_taken(uint16_t data, bool packed);
+
 // The mapped blocks of a volume, with those that only its snapshots still read. For a snapshot: the
-// blocks that were written since the snapshot before it.
-uint64_t blocks_of(const Store& store, const Copyset& copyset, VolumeId name);
+// blocks that were written since the snapshot before it. `with_unflushed` adds the blocks that the
+// next flush will map.
+uint64_t blocks_of(const Store& store, const Copyset& copyset, VolumeId name, bool with_unflushed);
 
 // The space that deleting a snapshot frees, once its layer is dropped or merged, in some chunks
 // from `from_chunk` on. It is a lower bound: the deletion may also make layers below it mergeable.

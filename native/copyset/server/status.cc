@@ -3,6 +3,7 @@
 #include <bit>
 #include <set>
 
+#include "native/copyset/layers/census.h"
 #include "native/copyset/layers/description.h"
 #include "native/copyset/layers/usage.h"
 #include "native/copyset/sectors/lookup.h"
@@ -38,11 +39,21 @@ std::set<std::pair<ChunkKey, uint32_t>> known_blocks(const Store& store, const C
 
 }  // namespace
 
-uint64_t StoreServer::mapped_blocks(VolumeId volume) const {
+uint64_t StoreServer::mapped_blocks(VolumeId volume, bool with_unflushed) const {
   uint64_t blocks = 0;
   for (const auto& [id, copyset] : parts_->copysets)
-    blocks += blocks_of(parts_->store, *copyset, volume);
+    blocks += blocks_of(parts_->store, *copyset, volume, with_unflushed);
   return blocks;
+}
+
+bool StoreServer::count_space(CopysetId id, SpaceCensus& census) const {
+  const Copyset* copyset = parts_->copysets.find(id);
+  if (!copyset) return false;
+  census.step(parts_->store, *copyset);
+  const chunkstore::ChunkStore& chunks = *parts_->chunks;
+  census.used_blocks = space_of(chunks.mapped_blocks(id), chunks.pages_of(id), chunks.usage()) +
+                       parts_->space.reservations.reserved_blocks(*copyset);
+  return true;
 }
 
 std::optional<std::vector<LayerName>> StoreServer::layer_names(CopysetId id) const {
