@@ -15,6 +15,7 @@ from typing import Any
 from chunkserver.metadata_copy import MetadataCopy
 from chunkserver.ports import CopysetsDone, IdOrder, VolumePart
 from chunkserver.report import leaders, report_for_people
+from chunkserver.space_count import count_space
 from chunkserver.store import Store
 from curve_py.errors import ConflictError, InvalidError, UnavailableError, UnsupportedError
 from curve_py.proto import chunkserver_pb2 as pb
@@ -316,6 +317,10 @@ class AdminServicer(ChunkserverAdminServicer):
             answer.each_bytes.append(self._store.native.mapped_bytes(volume_id))
             await asyncio.sleep(0)  # each call waits for a turn of the store's loop
         return answer
+
+    async def CountSpace(self, request: pb.CountSpaceRequest, _: Any) -> pb.SpaceCount:
+        self._check(request.header, request.store_id)
+        return await count_space(self._store, request.copyset_ids)
 
     async def Scrub(self, request: pb.ScrubRequest, _: Any) -> common_pb2.ScrubStatus:
         self._check(request.header, request.store_id)

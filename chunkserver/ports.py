@@ -8,6 +8,7 @@ the disk.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
 
@@ -319,6 +320,12 @@ class NativeStore(Protocol):
 
     def freed_bytes(self, copyset: int, snapshot_id: int) -> int | None:
         """What deleting the snapshot frees. None: the copyset is not led here. Blocks briefly."""
+        ...
+
+    def count_space(self, copyset: int) -> Iterator[tuple[int, dict[int, tuple[int, ...]]] | None]:
+        """Yields None before each short step. Unless the store has no replica of the copyset, it
+        then yields the used bytes, and by owner the figures of the message OwnerSpace.
+        """
         ...
 
     def describe(self, copyset: int, from_id: int) -> dict[str, Any] | None:

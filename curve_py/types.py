@@ -46,6 +46,7 @@ ENV_PREFIX = "CURVE_"  # of settings in the environment
 ENV_POLL_US = "CURVE_POLL_US"  # the native event loop reads it
 EVENTS_PAGE_MAX = 1000
 CONDITION_VOLUMES_MAX = 500  # in one request for health and used space
+SPACE_PARTS_MAX = 2000  # in one answer about a pool's used space
 ACTIVITY_VOLUMES_MAX = 1000  # in one answer
 TRACE_MS_MAX = 600_000
 HEADROOM_SECONDS_MAX = 24 * 3600

@@ -95,6 +95,8 @@ if TYPE_CHECKING:
     from curve_py.records.shares import ShareUsage as ShareUsage
     from curve_py.records.snapshots import ScheduleInfo as ScheduleInfo
     from curve_py.records.snapshots import SnapshotInfo as SnapshotInfo
+    from curve_py.records.space import PoolSpace as PoolSpace
+    from curve_py.records.space import SpacePart as SpacePart
     from curve_py.records.status import ClusterStatus as ClusterStatus
     from curve_py.records.transfers import BackupOrder as BackupOrder
     from curve_py.records.transfers import BackupOrders as BackupOrders

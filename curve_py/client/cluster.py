@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from curve_py.records.chunkservers import ChunkserverInfo
     from curve_py.records.pools import PoolInfo
     from curve_py.records.replicas import CopysetInfo, LostMajority, TaskList
+    from curve_py.records.space import PoolSpace
     from curve_py.records.status import ClusterStatus
     from curve_py.rules.health.features import FeatureState
     from curve_py.rules.health.findings import HealthReport
@@ -196,6 +197,12 @@ class Cluster(Connection):
         from curve_py.client.pools import operations as pool_operations
 
         return run(self.client, pool_operations.pools())
+
+    def pool_space(self, name: str = "default", *, limit: int | None = 100) -> PoolSpace:
+        """Returns the largest parts of the pool's used space, or all if `limit` is None."""
+        from curve_py.client.pools.space import pool_space
+
+        return run(self.client, pool_space(name, limit))
 
     def create_pool(
         self,

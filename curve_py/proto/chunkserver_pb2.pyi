@@ -228,6 +228,44 @@ class GetVolumeSpaceRequest(_message.Message):
     volume_ids: _containers.RepeatedScalarFieldContainer[int]
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., volume_id: _Optional[int] = ..., volume_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
+class CountSpaceRequest(_message.Message):
+    __slots__ = ("header", "store_id", "copyset_ids")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
+    COPYSET_IDS_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    store_id: bytes
+    copyset_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., copyset_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class OwnerSpace(_message.Message):
+    __slots__ = ("owner_id", "total_bytes", "head_bytes", "shared_bytes", "live_bytes", "live_unshared_bytes")
+    OWNER_ID_FIELD_NUMBER: _ClassVar[int]
+    TOTAL_BYTES_FIELD_NUMBER: _ClassVar[int]
+    HEAD_BYTES_FIELD_NUMBER: _ClassVar[int]
+    SHARED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    LIVE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    LIVE_UNSHARED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    owner_id: int
+    total_bytes: int
+    head_bytes: int
+    shared_bytes: int
+    live_bytes: int
+    live_unshared_bytes: int
+    def __init__(self, owner_id: _Optional[int] = ..., total_bytes: _Optional[int] = ..., head_bytes: _Optional[int] = ..., shared_bytes: _Optional[int] = ..., live_bytes: _Optional[int] = ..., live_unshared_bytes: _Optional[int] = ...) -> None: ...
+
+class SpaceCount(_message.Message):
+    __slots__ = ("counted", "postponed", "used_bytes", "owners")
+    COUNTED_FIELD_NUMBER: _ClassVar[int]
+    POSTPONED_FIELD_NUMBER: _ClassVar[int]
+    USED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    OWNERS_FIELD_NUMBER: _ClassVar[int]
+    counted: _containers.RepeatedScalarFieldContainer[int]
+    postponed: _containers.RepeatedScalarFieldContainer[int]
+    used_bytes: int
+    owners: _containers.RepeatedCompositeFieldContainer[OwnerSpace]
+    def __init__(self, counted: _Optional[_Iterable[int]] = ..., postponed: _Optional[_Iterable[int]] = ..., used_bytes: _Optional[int] = ..., owners: _Optional[_Iterable[_Union[OwnerSpace, _Mapping]]] = ...) -> None: ...
+
 class VolumeSpace(_message.Message):
     __slots__ = ("store_id", "allocated_bytes", "each_bytes")
     STORE_ID_FIELD_NUMBER: _ClassVar[int]

@@ -116,6 +116,11 @@ class ChunkserverAdminStub:
                 request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.GetVolumeSpaceRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.VolumeSpace.FromString,
                 _registered_method=True)
+        self.CountSpace = channel.unary_unary(
+                '/curve.v1.ChunkserverAdmin/CountSpace',
+                request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.CountSpaceRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.SpaceCount.FromString,
+                _registered_method=True)
         self.OpenStoreHeadroom = channel.unary_unary(
                 '/curve.v1.ChunkserverAdmin/OpenStoreHeadroom',
                 request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.OpenStoreHeadroomRequest.SerializeToString,
@@ -283,6 +288,13 @@ class ChunkserverAdminServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def CountSpace(self, request, context):
+        """The space of these replicas, by the volume that wrote it. After a second, it postpones the copysets that it has not begun.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def OpenStoreHeadroom(self, request, context):
         """Lets one volume write into the store's headroom for a limited time. The store keeps this in memory only.
         """
@@ -435,6 +447,11 @@ def add_ChunkserverAdminServicer_to_server(servicer, server):
                     servicer.GetVolumeSpace,
                     request_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.GetVolumeSpaceRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_chunkserver__pb2.VolumeSpace.SerializeToString,
+            ),
+            'CountSpace': grpc.unary_unary_rpc_method_handler(
+                    servicer.CountSpace,
+                    request_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.CountSpaceRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_chunkserver__pb2.SpaceCount.SerializeToString,
             ),
             'OpenStoreHeadroom': grpc.unary_unary_rpc_method_handler(
                     servicer.OpenStoreHeadroom,
@@ -919,6 +936,33 @@ class ChunkserverAdmin:
             '/curve.v1.ChunkserverAdmin/GetVolumeSpace',
             curve__py_dot_proto_dot_chunkserver__pb2.GetVolumeSpaceRequest.SerializeToString,
             curve__py_dot_proto_dot_chunkserver__pb2.VolumeSpace.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CountSpace(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.ChunkserverAdmin/CountSpace',
+            curve__py_dot_proto_dot_chunkserver__pb2.CountSpaceRequest.SerializeToString,
+            curve__py_dot_proto_dot_chunkserver__pb2.SpaceCount.FromString,
             options,
             channel_credentials,
             insecure,

@@ -18,6 +18,7 @@ from curve_py.proto import repository_pb2 as curve__py_dot_proto_dot_repository_
 from curve_py.proto import restore_pb2 as curve__py_dot_proto_dot_restore__pb2
 from curve_py.proto import share_pb2 as curve__py_dot_proto_dot_share__pb2
 from curve_py.proto import snapshot_pb2 as curve__py_dot_proto_dot_snapshot__pb2
+from curve_py.proto import space_pb2 as curve__py_dot_proto_dot_space__pb2
 from curve_py.proto import transfer_pb2 as curve__py_dot_proto_dot_transfer__pb2
 
 GRPC_GENERATED_VERSION = '1.85.1'
@@ -288,6 +289,11 @@ class MetaServiceStub:
                 '/curve.v1.MetaService/GetVolumeConditions',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.GetVolumeConditionsRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.VolumeConditions.FromString,
+                _registered_method=True)
+        self.GetPoolSpace = channel.unary_unary(
+                '/curve.v1.MetaService/GetPoolSpace',
+                request_serializer=curve__py_dot_proto_dot_space__pb2.GetPoolSpaceRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_space__pb2.PoolSpace.FromString,
                 _registered_method=True)
         self.GetHealth = channel.unary_unary(
                 '/curve.v1.MetaService/GetHealth',
@@ -1034,6 +1040,13 @@ class MetaServiceServicer:
 
     def GetVolumeConditions(self, request, context):
         """Health and used space of many volumes, with one call to each of their chunkservers.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetPoolSpace(self, request, context):
+        """The parts of a pool's used space, the largest first. It asks the chunkservers for up to 12 s.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1855,6 +1868,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.GetVolumeConditions,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.GetVolumeConditionsRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.VolumeConditions.SerializeToString,
+            ),
+            'GetPoolSpace': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetPoolSpace,
+                    request_deserializer=curve__py_dot_proto_dot_space__pb2.GetPoolSpaceRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_space__pb2.PoolSpace.SerializeToString,
             ),
             'GetHealth': grpc.unary_unary_rpc_method_handler(
                     servicer.GetHealth,
@@ -3578,6 +3596,33 @@ class MetaService:
             '/curve.v1.MetaService/GetVolumeConditions',
             curve__py_dot_proto_dot_meta__pb2.GetVolumeConditionsRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.VolumeConditions.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetPoolSpace(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/GetPoolSpace',
+            curve__py_dot_proto_dot_space__pb2.GetPoolSpaceRequest.SerializeToString,
+            curve__py_dot_proto_dot_space__pb2.PoolSpace.FromString,
             options,
             channel_credentials,
             insecure,

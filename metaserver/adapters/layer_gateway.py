@@ -6,10 +6,18 @@ Thread: the asyncio loop.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from operator import attrgetter
 
 from curve_py.proto import chunkserver_pb2 as pb
 from metaserver.adapters.chunkserver_gateway import GrpcChunkserverGateway
-from metaserver.domain.layer_ports import NO_HOLD, Hold, LayerItem, LayerStep
+from metaserver.domain.layer_ports import (
+    NO_HOLD,
+    Hold,
+    LayerItem,
+    LayerStep,
+    OwnerSpace,
+    StoreCount,
+)
 from metaserver.domain.ports import CopysetOutcome, UnreachableError
 from metaserver.features.chunkservers.records import Chunkserver
 
@@ -21,11 +29,12 @@ _STEPS = {
     LayerStep.LOAD: pb.LAYER_STEP_LOAD,
 }
 _CALL_SECONDS = 2.0
+_COUNT_SECONDS = 6.0
 _SPACE_ITEMS_MAX = 4096  # of one GetSnapshotSpace
 
 
 class GrpcLayerGateway(GrpcChunkserverGateway):
-    """Implements layer_ports.LayerGateway in addition."""
+    """Implements layer_ports.LayerGateway and SpaceGateway in addition."""
 
     async def change_layers(
         self, store: Chunkserver, step: LayerStep, items: Sequence[LayerItem], hold: Hold = NO_HOLD
@@ -70,6 +79,13 @@ class GrpcLayerGateway(GrpcChunkserverGateway):
             hints += outcome.not_leader
             sizes += answer.freed_bytes
         return CopysetOutcome(tuple(led), tuple(hints)), sizes
+
+    async def count_space(self, store: Chunkserver, copyset_ids: Sequence[int]) -> StoreCount:
+        request = pb.CountSpaceRequest(store_id=store.store_id, copyset_ids=copyset_ids)
+        answer = await self._call(store.admin_address, "CountSpace", request, _COUNT_SECONDS)
+        figures_of = attrgetter(*OwnerSpace._fields)
+        owners = {each.owner_id: OwnerSpace(*figures_of(each)) for each in answer.owners}
+        return StoreCount(answer.counted, answer.postponed, answer.used_bytes, owners)
 
 
 def _item_messages(items: Sequence[LayerItem]) -> list[pb.LayerItem]:

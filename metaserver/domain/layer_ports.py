@@ -6,9 +6,10 @@ loop.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from operator import add
 from typing import NamedTuple, Protocol
 
 from metaserver.domain.ports import CopysetOutcome
@@ -59,6 +60,33 @@ class LayerGateway(Protocol):
         self, store: Chunkserver, items: Sequence[LayerItem]
     ) -> tuple[CopysetOutcome, list[int]]:
         """Which copysets the store leads, and what deleting each item's snapshot would free."""
+        ...
+
+
+class OwnerSpace(NamedTuple):
+    """The space of the layers that one volume has written."""
+
+    total_bytes: int
+    head_bytes: int  # the layer that it writes
+    shared_bytes: int  # the layers that its clones read
+    live_bytes: int  # what it would take without snapshots and clones
+    live_unshared_bytes: int  # of that, in the layers that no clone reads
+
+    def plus(self, other: OwnerSpace) -> OwnerSpace:
+        return OwnerSpace(*map(add, self, other))
+
+
+@dataclass(frozen=True, slots=True)
+class StoreCount:
+    counted: Sequence[int]  # copysets
+    postponed: Sequence[int]  # the store wants another call for these
+    used_bytes: int
+    owners: Mapping[int, OwnerSpace]  # by data id; 0 stands for dropped layers
+
+
+class SpaceGateway(Protocol):
+    async def count_space(self, store: Chunkserver, copyset_ids: Sequence[int]) -> StoreCount:
+        """Of the store's replicas of these copysets. Raises UnreachableError."""
         ...
 
 

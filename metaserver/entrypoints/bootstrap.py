@@ -91,6 +91,7 @@ from metaserver.features.snapshots.layer_orders import LayerOrders
 from metaserver.features.snapshots.rpc import SnapshotCalls
 from metaserver.features.snapshots.scheduling import Schedules
 from metaserver.features.snapshots.taking import VolumeSnapshots
+from metaserver.features.space.rpc import SpaceCalls
 from metaserver.features.status.activity import ActivityMeter
 from metaserver.features.status.cluster_metrics import ClusterMetrics
 from metaserver.features.status.condition_rpc import ConditionCalls
@@ -313,6 +314,7 @@ def assemble(
         AttachmentCalls(*base, Attachments(meta), exports.publish, exports.check_disconnected),
         ShareCalls(*base, shares, listed.members),
         TrashCalls(*base),
+        SpaceCalls(*base, gateway),
         PolicyCalls(*base, policies, workers, sightings, notes),
         conditions,
         PoolMoveCalls(*base, pool_moves, conditions.used_bytes),

@@ -43,7 +43,7 @@ RPCS = {
         ListRepositories GetRepository UseRepository
         ListPolicies ListProtection EndToken
         ListTransfers ListTrash ListShares ListExports ScrubStores GetMirror
-        ListMirrors GetHealth""",
+        ListMirrors GetHealth GetPoolSpace""",
     "APV": "ListEvents ListKeys",
     "AaPpVvW": "GetSnapshot ListSnapshots GetBackupNotes",
     "AaPpVvN": "GetVolumeConditions GetShare GetExport ListVolumes",
@@ -75,14 +75,14 @@ RPCS = {
 CHUNKSERVER_RPCS = """SetPeers FormCopysets FenceVolume DeleteVolume GetStoreStatus JoinCopysets
     ChangeMembers RemoveReplica WriteOffMembers TransferLeader SetLimits Scrub CheckVolume
     TraceWrites GetVolumeSpace OpenStoreHeadroom EnableFeatures ChangeLayers ListLayerNames
-    ChangeIds ReadMetadataCopy WriteMetadataCopy AskForHeartbeat
+    CountSpace ChangeIds ReadMetadataCopy WriteMetadataCopy AskForHeartbeat
     GetSnapshotSpace DescribeCopyset TakeIoCounters GetKeyringState InstallKeyring"""
 ROUTES = {
     "AaPpVv": """get_status get_health get_activity list_pools list_chunkservers list_volumes
         list_repositories get_repository list_policies get_policy list_protection
         get_family get_volume get_volume_usage list_snapshots get_snapshot list_backups get_task
         list_tasks list_shares get_share list_trash list_mirrors get_mirror get_session end_session
-        get_conditions list_metaservers get_pool list_hosts get_host""",
+        get_conditions list_metaservers get_pool get_pool_space list_hosts get_host""",
     "APV": "list_events",
     "AaPp": """create_volume delete_volume rename_volume resize_volume set_volume_qos clone_volume
         create_policy update_policy run_policy delete_policy pause_policy resume_policy

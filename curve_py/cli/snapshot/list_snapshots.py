@@ -11,6 +11,7 @@ from curve_py.cli.output import Output
 from curve_py.cli.selection import LabelFilter, PoolFilter, selection
 from curve_py.cli.snapshot.fields import freed_text, snapshot_fields, time_text
 from curve_py.client import Cluster, SnapshotInfo
+from curve_py.command_text import command_text
 from curve_py.rules.data_loss import LOST_HEALTH
 from curve_py.sizes import format_size
 
@@ -30,7 +31,8 @@ def run(
         found = wanted.of(cluster.snapshots().list(volume, group=group, with_space=True))
         if volume and not found and "@" not in volume:
             cluster.volumes().get(volume)  # a mistyped name is an error, not an empty list
-    Output(json, wide).table(
+    output = Output(json, wide)
+    output.table(
         {"snapshots": [snapshot_fields(snapshot) for snapshot in found]},
         ("name", "taken", "+#size", "#deleting frees", "+#clones", "notes"),
         [
@@ -47,6 +49,9 @@ def run(
         empty=f"There are no {'such ' * bool(volume or group or pool or label)}snapshots; "
         "take one with `curve snapshot create VOLUME@NAME`.",
     )
+    for name in () if json else sorted({each.pool for each in found if each.volume_deleted}):
+        hint = "`curve pool show {}` says what the snapshots of a deleted volume free together."
+        output.result({}, command_text(hint, name))
 
 
 def _notes(snapshot: SnapshotInfo) -> str:

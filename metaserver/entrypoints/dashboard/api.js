@@ -111,6 +111,8 @@ export const status = () => get("status");
 export const health = () => get("health", {}, { seconds: SLOW_SECONDS });
 export const activity = () => get("activity", { limit: BUSIEST_MAX });
 export const pools = () => all("pools", "pools");
+export const poolSpace = (name, after) =>
+  get(`pools/${encodeURIComponent(name)}/space`, { after, limit: VOLUMES_PER_PAGE });
 export const shares = () => all("shares", "shares");
 export const mirrors = () => all("mirrors", "mirrors");
 export const trash = () => all("trash", "volumes");
@@ -120,11 +122,12 @@ export const tasks = () => get("tasks", { limit: 1 });
 export const events = (search, kind, after) =>
   get("events", { search, kind, after, limit: EVENTS_PER_PAGE });
 
-export const volumes = (search, health, after, { sort = "id", descending = false }) =>
+export const volumes = ({ search, health, pool }, after, { sort = "id", descending = false }) =>
   get("volumes", {
     search,
     with_labels: true,
     health,
+    pool,
     sort,
     descending,
     after,

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections import Counter
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass
 from operator import itemgetter
@@ -11,6 +13,7 @@ from pydantic import Field
 
 from curve_py.client.core import requests
 from curve_py.client.pools.operations import selection
+from curve_py.client.pools.space import pool_space
 from curve_py.client.volumes import conditions, operations, publishing
 from curve_py.records.volumes import VolumeInfo, VolumeUsage, volume_info
 from curve_py.types import CHUNK_BYTES, CLAIM_LABEL
@@ -24,7 +27,7 @@ from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Force, Limit
 from metaserver.domain.snapshot_index import common_ids
 from metaserver.domain.state import MetaState
 from metaserver.features.volumes import records
-from metaserver.service.acting_key import own_pool
+from metaserver.service.acting_key import own_pool, visible_pools
 from metaserver.service.passes import in_slices
 
 router = api_router("/volumes", tag="volumes")
@@ -151,7 +154,22 @@ async def _with_health(cluster: Cluster, ids: Sequence[int], wanted: Health) -> 
     return [i for i in ids if found.get(i, "healthy") == wanted]
 
 
-def _rank(state: MetaState, volume: records.Volume, sort: str) -> int | str:
+async def _used_bytes(cluster: Cluster, state: MetaState, pool: str) -> Counter[int]:
+    """Of each volume with its snapshots. A volume that moves counts only in its present pool."""
+    pools = [each for each in visible_pools(state) if pool in ("", each.name)]
+    spaces = await asyncio.gather(*(cluster.run(pool_space(each.name, None)) for each in pools))
+    used: Counter[int] = Counter()
+    for its_pool, space in zip(pools, spaces, strict=True):
+        async for part in in_slices(space.parts):
+            volume = state.volumes.get(part.volume_id)
+            if volume and volume.pool_id == its_pool.pool_id:
+                used[part.volume_id] += part.used_bytes
+    return used
+
+
+def _rank(state: MetaState, volume: records.Volume, sort: str, used: Counter[int]) -> int | str:
+    if sort == "used":
+        return used[volume.volume_id]
     if sort == "claim":
         return _claim(dict(volume.labels))
     if sort == "pool":
@@ -171,7 +189,7 @@ async def list_volumes(
     pool: shapes.OfPool = "",
     label: shapes.WithLabels = (),
     health: Health = "",
-    sort: Literal["id", "name", "claim", "pool", "size"] = "id",
+    sort: Literal["id", "name", "claim", "pool", "size", "used"] = "id",
     descending: bool = False,
     after: After = 0,
     limit: Limit = PAGE_DEFAULT,
@@ -196,7 +214,9 @@ async def list_volumes(
     if sort == "id" and not descending:
         page, following = shapes.page_by_id(ids, int, after, limit)
     else:
-        ranked = [(_rank(state, each, sort), each.volume_id) async for each in _records(state, ids)]
+        used = await _used_bytes(cluster, state, pool) if sort == "used" else Counter()
+        found = _records(state, ids)
+        ranked = [(_rank(state, each, sort, used), each.volume_id) async for each in found]
         ranked.sort(key=itemgetter(0), reverse=descending)
         page, following = shapes.page_of([each for _, each in ranked], after, limit)
     listed = _records(state, page)

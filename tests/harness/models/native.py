@@ -331,6 +331,10 @@ class FakeStore:
     def mapped_bytes(self, volume_id: int) -> int:
         return 65536 * volume_id
 
+    def count_space(self, copyset: int) -> Iterator[Any]:
+        yield None
+        yield 0, {}
+
     def scrub(self, bytes_per_second: int) -> None:
         self.scrubs.append(bytes_per_second)
 

@@ -6,6 +6,7 @@ import { interval, percent, size } from "../format.js";
 import { html } from "../libraries.js";
 import { poolSpaceColumns } from "../overview/capacity.js";
 import { poolStateColumn } from "../overview/pool_state.js";
+import { listLink } from "../route.js";
 import { Field, Optional, Select } from "../widgets/dialog.js";
 import { Fill } from "../widgets/indicators.js";
 import {
@@ -16,6 +17,7 @@ import {
   textColumn,
 } from "../widgets/layout.js";
 import { Listing } from "../widgets/listing.js";
+import { PoolSpace } from "./space.js";
 
 /** @typedef {import("../widgets/dialog.js").Form} Form */
 
@@ -104,7 +106,10 @@ function fillColumn(chunkservers) {
 }
 
 const columnsWith = (status) => [
-  nameColumn("Name", "name"),
+  {
+    ...nameColumn("Name", "name"),
+    cell: ({ name }) => html`<a href=${listLink("pools", { name })}>${name}</a>`,
+  },
   poolStateColumn(status),
   countColumn("Replicas", "replica_count"),
   countColumn("Volumes", "volume_count"),
@@ -122,8 +127,12 @@ const columnsWith = (status) => [
 ];
 
 /** @param {import("../app.js").ViewProps} props */
-export const Pools = ({ status }) => html`
-  <${Listing} title="Pools" load=${api.pools} columns=${columnsWith(status)}
-      id="pool_id" empty="There is no pool yet.">
-    <${Action} primary form=${create()}>Create pool<//>
-  <//>`;
+export function Pools({ status, query }) {
+  const name = query.get("name");
+  if (name) return html`<${PoolSpace} key=${name} name=${name} />`;
+  return html`
+    <${Listing} title="Pools" load=${api.pools} columns=${columnsWith(status)}
+        id="pool_id" empty="There is no pool yet.">
+      <${Action} primary form=${create()}>Create pool<//>
+    <//>`;
+}

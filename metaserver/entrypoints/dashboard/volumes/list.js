@@ -13,7 +13,7 @@ import * as forms from "./forms.js";
 import { useSelection } from "./selection.js";
 import { HEALTH_WORDS, healthOf, stateOf, useConditions, usedText } from "./state.js";
 
-const FILTERED_INTERVAL_MS = 10_000; // With a health filter, the leader judges every volume.
+const FILTERED_INTERVAL_MS = 10_000; // A health filter, and the order by use, look at every volume.
 
 /** @param {api.Answer} volume The driver's labels are left to the volume's page. */
 const labelsOf = ({ labels }) =>
@@ -37,21 +37,22 @@ const columnsWith = (conditionOf) => [
   { title: "Node", cell: (volume) => volume.nodes.join(", ") },
   { ...textColumn("Pool", "pool"), sort: "pool" },
   { ...sizeColumn("Size", "size_bytes"), sort: "size" },
-  { title: "Used", kind: "number", cell: (volume) => usedText(conditionOf(volume)) },
+  { title: "Used", kind: "number", sort: "used", cell: (each) => usedText(conditionOf(each)) },
   countColumn("Snapshots", "snapshot_count"),
 ];
 
-/** @param {{search: string, health: string, pools: string[]}} props */
-export function VolumeList({ search, health, pools }) {
+/** @param {{search: string, health: string, pool: string, pools?: string[]}} props */
+export function VolumeList({ search, health, pool, pools }) {
+  const filters = { health, pool, search };
   const [order, setOrder] = useKept("order");
   const load = async (after) => ({
-    ...(await api.volumes(search, health, after, order)),
-    empty: emptyText(search, health),
+    ...(await api.volumes(filters, after, order)),
+    empty: emptyText(search, health, pool),
   });
   const { page, pager } = usePages(
     load,
-    [search, health, order],
-    health ? { intervalMs: FILTERED_INTERVAL_MS } : {},
+    [search, health, pool, order],
+    health || order.sort === "used" ? { intervalMs: FILTERED_INTERVAL_MS } : {},
   );
   const selection = useSelection(page?.volumes);
   const ids = page?.volumes.map((volume) => volume.volume_id) ?? [];
@@ -62,7 +63,9 @@ export function VolumeList({ search, health, pools }) {
     ...columnsWith((volume) => conditions?.get(volume.volume_id)),
     ...ioColumns((volume) => rates?.get(volume.volume_id)),
   ];
-  const filter = ({ target }) => replaceLink(listLink("volumes", { health: target.value, search }));
+  const linkWith = (change) => listLink("volumes", { ...filters, ...change });
+  const filter = (name) => (event) => replaceLink(linkWith({ [name]: event.target.value }));
+  const poolNames = [...new Set([...(pools ?? []), pool])].filter(Boolean);
   return html`
     <header>
       <h1>Volumes</h1>
@@ -74,11 +77,15 @@ export function VolumeList({ search, health, pools }) {
     <div class="card">
       <header>
         <div class="row">
-          <${Search} search=${search} linkOf=${(search) => listLink("volumes", { health, search })}
+          <${Search} search=${search} linkOf=${(search) => linkWith({ search })}
               label="Search volumes" hint="Search by name, claim, node or label" />
-          <select aria-label="Health" value=${health} onChange=${filter}>
+          <select aria-label="Health" value=${health} onChange=${filter("health")}>
             <option value="">Any health</option>
             ${["not healthy", ...HEALTH_WORDS].map((word) => html`<option>${word}</option>`)}
+          </select>
+          <select aria-label="Only one pool" value=${pool} onChange=${filter("pool")}>
+            <option value="">Any pool</option>
+            ${poolNames.map((name) => html`<option>${name}</option>`)}
           </select>
         </div>
         ${pager}
@@ -89,9 +96,9 @@ export function VolumeList({ search, health, pools }) {
     </div>`;
 }
 
-/** @type {(search: string, health: string) => string} */
-function emptyText(search, health) {
-  const wanted = [search, health].filter(Boolean).map((text) => `"${text}"`);
+/** @type {(...filters: string[]) => string} */
+function emptyText(...filters) {
+  const wanted = filters.filter(Boolean).map((text) => `"${text}"`);
   return wanted.length
     ? `No volume matches ${wanted.join(" and ")}.`
     : "There are no volumes here.";

@@ -20,9 +20,10 @@ pytestmark = pytest.mark.real_time  # each size has a simulation of its own
 
 GIB = 1 << 30
 MAY_READ = {
-    # Only the recovery from a disaster, the backup of the metadata, and a search.
+    # Only the recovery from a disaster, the backup of the metadata, a search, and a count of space.
     "snapshots": {
         "GET /snapshots (label)",
+        "GET /pools/{name}/space",
         "AssessLoss",
         "GetHistory",
         "ReadMetadata",
@@ -32,6 +33,7 @@ MAY_READ = {
         "GetHistory",
         "ReadMetadata",
         "RevokeKey",
+        "GET /pools/{name}/space",
         "ListNames (volume)",
         "GET /backups (search)",
         "GET /volumes (search)",
@@ -178,6 +180,7 @@ async def lists(rpc, rest, url):
         assert (await rest(f"GET /{path}", limit=2))["next"]
     for path in ("status", "health", "session", "events", "chunkservers", "metaservers", "pools"):
         await rest(f"GET /{path}")
+    await rest("GET /pools/{name}/space", "default")
     await rest("GET /volumes (search)", search="other-1")
     for path in ("volumes", "snapshots"):
         assert (await rest(f"GET /{path}", pool="default", limit=2))["next"]
