@@ -14,6 +14,7 @@ from playwright.sync_api import expect
 
 from curve_py.errors import ForbiddenError, InvalidError, NotFoundError
 from curve_py.service.tokens import issue_token
+from curve_py.types import CHUNK_BYTES
 
 KIB, MIB = 2**10, 2**20
 
@@ -105,7 +106,9 @@ def test_each_part_frees_what_it_has_announced(site, client):
     text = site.run("pool", "show", "mixed", "--parts", "2", json=False).stdout
     assert re.search(r"deleted volume +web +6 MiB +6 MiB", text)
     assert "4 more take 13 MiB" in text
-    page = site.api(client)("GET /pools/mixed/space?after=1&limit=1").json()
+    page = site.api(site.client("reader", "viewer", pool="mixed"))(
+        "GET /pools/mixed/space?after=1&limit=1"
+    ).json()
     assert (page["parts"], page["next"]) == (shown["parts"][1:], 2)
 
     run_advice(site, parts["deleted volume", "web"], "volume clone", NAME="kept", POOL="archive")
@@ -149,6 +152,18 @@ def test_small_writes_holes_clones_and_a_rollback_are_counted(client):
         snapshots.delete(name)
     wanted = {("volume", "f"): (5, 1 + cells), ("snapshots", "f"): (cells, None)}
     until_parts(client, "fine", wanted)
+
+
+def test_a_count_that_takes_many_steps_misses_no_chunk(client):
+    client.create_pool("wide", copyset_count=1, trash_time=0)
+    client.volumes().create("w", 256 * CHUNK_BYTES, pool="wide")
+    for step in (1, 2):
+        with client.volumes().open("w") as volume:
+            for chunk in range(0, 256, step):
+                volume.write(chunk * CHUNK_BYTES, os.urandom(64 * KIB))
+        client.snapshots().create(f"w@{step}")
+    parts = {each.kind: each for each in client.pool_space("wide").parts}
+    assert (parts["volume"].used_bytes, parts["snapshots"].freed_bytes) == (16 * MIB, 8 * MIB)
 
 
 def test_a_new_volume_shows_its_space_before_the_stores_flush(client):
@@ -212,7 +227,7 @@ def test_the_dashboard_lists_the_parts_and_sorts_a_pools_volumes_by_use(site, cl
         create(client, "shown", name, written_mib)
     client.snapshots().create("gone@1")
     client.volumes().delete("gone")
-    token = issue_token(client.credential.held(), int(time.time()) + 3600)
+    token = issue_token(site.client("watcher", "viewer").credential.held(), int(time.time()) + 3600)
     link = f"https://{site.described.metaservers[0].http_address}/#token={token}"
     with chromium() as browser, signed_in(browser, link) as page:
         follow(page, "Pools")
