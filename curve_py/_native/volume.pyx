@@ -18,9 +18,10 @@ from uuid import UUID
 from curve_py.errors import ClosedError, InvalidError
 from curve_py.native_errors import native_error
 from curve_py.nvme import decode_key, subsystem_nqn
+from curve_py.types import CHUNK_BYTES
 from curve_py.version import VERSION
 
-READ, WRITE, DISCARD, WRITE_ZEROES, FLUSH, BLOCK_STATUS = range(6)
+READ, WRITE, DISCARD, WRITE_ZEROES, FLUSH, BLOCK_STATUS, CHUNK_STATUS = range(7)
 
 # A signal interrupts the wait of a transfer, unless it came just before or to another thread.
 cdef enum:
@@ -322,7 +323,7 @@ cdef class VolumeNode:
                  uint64_t changed_since=0):
         """Does one operation and waits for it, without the GIL. `memory`: contiguous buffer of `size` bytes (READ fills it,
         WRITE takes it; BLOCK_STATUS fills one bit per 4 KiB sector: written, or with `changed_since`, a snapshot's id,
-        changed).
+        changed; CHUNK_STATUS sets one bit per 16 MiB that have such a sector).
 
         On the main thread signal handlers run meanwhile. One that raises ends the wait and disowns the operation."""
         cdef CVolumeNode* node = self._open()
@@ -375,12 +376,16 @@ cdef class VolumeNode:
         if memory is not None:
             pinned.hold(memory, operation != WRITE)
             self._check_size(operation, size, pinned.view.len)
-        elif operation in (READ, WRITE, BLOCK_STATUS):
+        elif operation in (READ, WRITE, BLOCK_STATUS, CHUNK_STATUS):
             raise InvalidError("This operation needs memory.")
         return pinned
 
     def _check_size(self, int operation, uint64_t size, uint64_t have):
-        wanted = (size // 4096 + 7) // 8 if operation == BLOCK_STATUS else size
+        wanted = size
+        if operation == BLOCK_STATUS:
+            wanted = (size // 4096 + 7) // 8
+        elif operation == CHUNK_STATUS and size:
+            wanted = (size - 1) // (8 * CHUNK_BYTES) + 1
         if have < wanted:
             raise InvalidError(f"The buffer has {have} bytes, {wanted} are needed.")
 

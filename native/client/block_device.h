@@ -17,7 +17,21 @@
 
 namespace curve::client {
 
-enum class IoType : uint8_t { kRead, kWrite, kDiscard, kWriteZeroes, kFlush, kBlockStatus };
+enum class IoType : uint8_t {
+  kRead,
+  kWrite,
+  kDiscard,
+  kWriteZeroes,
+  kFlush,
+  kBlockStatus,
+  // Like kBlockStatus, with one bit for each kChunkBytes of the range, which is set if that of any
+  // sector would be. The range begins at a multiple of kChunkBytes, and the bits must be clear.
+  kChunkStatus,
+};
+
+constexpr bool is_status(IoType type) {
+  return type == IoType::kBlockStatus || type == IoType::kChunkStatus;
+}
 
 struct IoRequest : base::ListHook {
   IoType type = IoType::kRead;

@@ -22,7 +22,7 @@ void note_bits(IoRequest* request, bool any_set, bool any_clear) {
 }  // namespace
 
 void VolumeClientState::begin_skipping(IoRequest* request) {
-  const bool skips = request->type == IoType::kBlockStatus || request->type == IoType::kDiscard ||
+  const bool skips = is_status(request->type) || request->type == IoType::kDiscard ||
                      (request->type == IoType::kWriteZeroes && !request->no_unmap);
   if (!skips) return;
   request->serial = empty_chunks.begin_request();
@@ -77,8 +77,11 @@ void VolumeClientState::complete_block_status(Piece* piece, const wire::Frame& f
   IoRequest* request = piece->request;
   const auto* bits = reinterpret_cast<const uint8_t*>(frame.body.data() + sizeof(wire::ReplyBody));
   const uint32_t sectors = piece->bytes / kSectorBytes;
-  if (request->status_bits)
+  if (request->status_bits && request->type == IoType::kBlockStatus) {
     copy_bits(request->status_bits, piece->request_at / kSectorBytes, bits, sectors);
+  } else if (request->status_bits && end_of_run(bits, 0, sectors, false) != sectors) {
+    set_bit(request->status_bits, piece->request_at / kChunkBytes, true);
+  }
   if (request->first_run_only) {
     note_bits(request, end_of_run(bits, 0, sectors, false) != sectors,
               end_of_run(bits, 0, sectors, true) != sectors);

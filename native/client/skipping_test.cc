@@ -74,6 +74,24 @@ TEST_F(Skipping, ADiscardCostsWhatIsStored) {
   }
 }
 
+TEST_F(Skipping, TheStatusOfChunksCostsWhatIsStored) {
+  open_large({.region_chunks = 1024});
+  constexpr uint32_t kChunks = 16 * kTiB / kChunkBytes;
+  full = {0, 1023, 1024, 70'000, kChunks - 1};
+  Io& io = ios.emplace_back();
+  io.set(IoType::kChunkStatus, kChunkBytes, 16 * kTiB - kChunkBytes);
+  io.memory.assign(kChunks / 8, std::byte{0});
+  io.status_bits = reinterpret_cast<uint8_t*>(io.memory.data());
+  client->submit(&io);
+  ASSERT_EQ(wait(io), Code::kOk);
+  std::set<uint32_t> found = {0};
+  for (uint32_t at = 0; at < kChunks; ++at)
+    if (bit_at(io.status_bits, at)) found.insert(1 + at);
+  EXPECT_EQ(found, full);
+  EXPECT_LT(pieces, 40u);
+  EXPECT_EQ(run(IoType::kChunkStatus, kSectorBytes, kChunkBytes), Code::kInvalid);
+}
+
 TEST_F(Skipping, AlsoUnderALimit) {
   open_large({.region_chunks = 1024}, {.iops = {0, 0, 100}});
   full = {5000};

@@ -93,6 +93,7 @@ bool VolumeClientState::make_piece(IoRequest* request, Piece* piece) {
       if (options.splits_at_blocks) take = split_at_blocks(*request, range.offset_bytes, take);
       break;
     case IoType::kBlockStatus:
+    case IoType::kChunkStatus:
       piece->type =
           request->changed_since != 0 ? wire::FrameType::kChanged : wire::FrameType::kBlockStatus;
       break;

@@ -29,7 +29,7 @@ class Throttle {
   void set_limits(const QosLimits& limits, uint64_t now_ns);
   // True also after the limits were removed, until the held requests have left.
   bool applies_to(const IoRequest& request) const {
-    return (limited_ || holds_any()) && request.type != IoType::kBlockStatus;
+    return (limited_ || holds_any()) && !is_status(request.type);
   }
   bool holds_any() const { return !reads_.empty() || !writes_.empty(); }
   // The caller unlinks the request when it has no further piece.

@@ -69,10 +69,12 @@ Code VolumeClientState::check(const IoRequest& request) const {
   if (fenced) return Code::kFenced;
   if (is_change(request.type) && map.read_only) return Code::kReadOnly;
   if (request.type == IoType::kFlush) return Code::kOk;
-  const uint64_t unit = request.type == IoType::kBlockStatus ? kSectorBytes : 512;
+  const uint64_t unit = is_status(request.type) ? kSectorBytes : 512;
   // A volume may end inside a sector. Only a block status covers the rest of that sector.
   const uint64_t end = (map.size_bytes + unit - 1) & ~(unit - 1);
   if (request.offset_bytes > end || request.bytes > end - request.offset_bytes)
+    return Code::kInvalid;
+  if (request.type == IoType::kChunkStatus && request.offset_bytes % kChunkBytes)
     return Code::kInvalid;
   if (request.offset_bytes % unit || request.bytes % unit) return Code::kInvalid;
   return Code::kOk;

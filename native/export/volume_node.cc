@@ -295,7 +295,7 @@ void start_io(client::VolumeClient* volume, ControlIo* io, client::IoType type, 
   if (type == client::IoType::kRead || type == client::IoType::kWrite) {
     io->iov = {memory, static_cast<size_t>(bytes)};
     io->request.iov = {&io->iov, 1};
-  } else if (type == client::IoType::kBlockStatus) {
+  } else if (client::is_status(type)) {
     io->request.status_bits = static_cast<uint8_t*>(memory);
     io->request.changed_since = changed_since;
   }

@@ -10,7 +10,7 @@ from typing import Any, Protocol, TypedDict
 from curve_py.errors import ConfigError, CurveError
 from curve_py.nvme import NvmeSubsystem
 
-READ, WRITE, DISCARD, WRITE_ZEROES, FLUSH, BLOCK_STATUS = range(6)
+READ, WRITE, DISCARD, WRITE_ZEROES, FLUSH, BLOCK_STATUS, CHUNK_STATUS = range(7)
 
 # Whatever has the buffer protocol and is contiguous: bytes, bytearray, memoryview, numpy arrays.
 Buffer = Any

@@ -22,6 +22,7 @@ from curve_py.client.core.calls import noted_on, run
 from curve_py.client.core.map_watch import MapWatcher, OnLost, OnMap
 from curve_py.client.core.native import (
     BLOCK_STATUS,
+    CHUNK_STATUS,
     FLUSH,
     READ,
     WRITE,
@@ -34,6 +35,7 @@ from curve_py.errors import ClosedError, InvalidError, NoSpaceError, pool_full_e
 from curve_py.records.volumes import AttachMode
 from curve_py.service.forks import check_not_forked
 from curve_py.service.meta_client import MetaClient
+from curve_py.types import CHUNK_BYTES
 
 
 class Volume(VolumeBase):
@@ -117,6 +119,18 @@ class Volume(VolumeBase):
         bitmap = self._new_bitmap(size)
         try:
             self._transfer(BLOCK_STATUS, offset, size, bitmap, changed_since=changed_since)
+        except InvalidError:
+            raise self._block_status_error(offset, size, changed_since, self.size) from None
+        return bytes(bitmap)
+
+    def chunk_status(self, offset: int, size: int, *, changed_since: int = 0) -> bytes:
+        """For Curve's workers. Like `block_status`, with one bit per CHUNK_BYTES, of which the
+        offset is a multiple. Its cost follows the bits that are set, and not the size.
+        """
+        size = self._status_bytes(offset, size, self.size)
+        bitmap = bytearray(-(-size // (8 * CHUNK_BYTES)))
+        try:
+            self._transfer(CHUNK_STATUS, offset, size, bitmap, changed_since=changed_since)
         except InvalidError:
             raise self._block_status_error(offset, size, changed_since, self.size) from None
         return bytes(bitmap)

@@ -41,7 +41,7 @@ pytestmark = pytest.mark.virtual_time
 PLUMBING = {
     Cluster: {"client", "forget", "give_up", "remember", "settle", "submit"},
     Volumes: {"attach"},
-    Volume: {"take_map"},
+    Volume: {"take_map", "chunk_status"},
 }
 
 

@@ -16,7 +16,7 @@ from doctools.markdown import code, codes, described, table
 _PLUMBING = frozenset(
     {
         *("attach", "client", "forget", "give_up", "handle", "node"),
-        *("remember", "secret", "settle", "submit", "take_map"),
+        *("chunk_status", "remember", "secret", "settle", "submit", "take_map"),
     }
 )
 
