@@ -79,4 +79,5 @@ def _progress(task: TransferInfo | None) -> str:
         return f"{how}: {task.error} {task.remedy}".strip()
     if task.state == "queued":
         return "It waits for a free worker."
-    return f"It has copied {format_size(task.done_bytes)} of {format_size(task.size_bytes)}."
+    copied = f"It has copied {format_size(task.done_bytes)} of {format_size(task.size_bytes)}."
+    return f"{copied} {task.throttling}".rstrip()

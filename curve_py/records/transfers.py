@@ -32,6 +32,7 @@ class TransferInfo:
     error: str
     error_kind: str
     remedy: str
+    throttling: str = ""  # of a move that limits its volume's writes: to which rate, and why
 
 
 OnProgress = Callable[[TransferInfo], None]

@@ -10,47 +10,24 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any
 
-from curve_py.backup.blocks import WINDOW_BYTES, Range
 from curve_py.backup.changes import Changes
 from curve_py.backup.parallel import in_order
 from curve_py.client import Cluster, Volume
-from curve_py.client.snapshots.diff import WINDOW_BYTES as SCAN_BYTES
-from curve_py.client.snapshots.diff import bit_runs
 from curve_py.command_text import command_text
-from curve_py.errors import ErrorKind, NoSpaceError
+from curve_py.errors import CurveError, ErrorKind, NoSpaceError
 from curve_py.jobs.job import Job
 from curve_py.proto import transfer_pb2 as pb
-from curve_py.types import CHUNK_BYTES, SECTOR_BYTES
+from curve_py.types import SECTOR_BYTES
 from curve_py.worker.giving_way import Pace, Resting
+from curve_py.worker.move_pieces import Chunk, Piece, changed_chunks, pieces_of
 
 _REPORT_SECONDS = 2.0
 _CALL_SECONDS = 10.0
-_SMALL_BYTES = 64 * 1024
-_REQUEST_BYTES = 48 * 1024  # a further read and write cost about as much as so much data
-_WINDOW_SECTORS = WINDOW_BYTES // SECTOR_BYTES
-_UNCHANGED_CHUNK = bytes(CHUNK_BYTES // SECTOR_BYTES // 8)
-
-
-class _Piece(NamedTuple):
-    """A range to copy, within one window, or a range to discard."""
-
-    offset: int
-    size: int
-    changed_bytes: int  # for the progress; it may stand for the other pieces of its window too
-    has_data: bool
-
-    @property
-    def done_bytes(self) -> int:
-        """The target is complete below it, once this piece and the earlier ones are."""
-        end = self.offset + self.size * self.has_data  # a chunk's discards come before its data
-        return end - end % CHUNK_BYTES
-
-    def is_small(self) -> bool:
-        return self.size <= _SMALL_BYTES
+_KEPT_CHUNKS_MAX = 8192  # of a KiB each; a copy with more asks the stores for them again
 
 
 class MoveJob(Job):
@@ -61,6 +38,7 @@ class MoveJob(Job):
         self._cluster = cluster
         self._attachment_id = 0  # of the target
         self._resting = Resting()
+        self._later_bytes: dict[tuple[int, int], int] = {}  # by snapshot and base
 
     def _attempt(self) -> None:
         self._attachment_id = 0
@@ -97,57 +75,92 @@ class MoveJob(Job):
     def _copy(self, source: Volume, target: Volume, work: pb.MoveWork) -> pb.MoveWork:
         """Returns the next work."""
         changes = Changes(source, source.size, self._throttle, work.base_id, work.base_size_bytes)
-        done_bytes = saved_bytes = work.copied_bytes
+        done_bytes = saved_bytes = total_bytes = work.copied_bytes
+        chunks: Iterable[Chunk] = changed_chunks(source, changes, work.offset_bytes)
         may_rest = False
         if not work.is_last:
-            size_bytes = cost = 0
-            for _, bits in _changed(changes, work.offset_bytes):
-                size_bytes, cost = size_bytes + bits.bit_count() * SECTOR_BYTES, cost + _guess(bits)
-            self._update(size_bytes=done_bytes + size_bytes, done_bytes=done_bytes)
+            kept, count, cost = [], 0, 0
+            for chunk in chunks:
+                count, cost = count + 1, cost + chunk.cost
+                total_bytes += chunk.data_bytes
+                if count <= _KEPT_CHUNKS_MAX:
+                    kept.append(chunk)
+            is_whole = count == len(kept)
+            chunks = kept if is_whole else changed_chunks(source, changes, work.offset_bytes)
+            total_bytes += self._measure_later(source, work)
+            self._update(size_bytes=total_bytes, done_bytes=done_bytes)
             may_rest = self._resting.allows(work.snapshot_id, cost, is_round=work.is_round)
-        pace = Pace(may_rest * work.load)
+        pace = Pace(work.load if may_rest else 0.0)
 
         def report(offset_bytes: int) -> pb.MoveWork:
             return self._step(
                 snapshot_id=work.snapshot_id,
                 offset_bytes=offset_bytes,
                 copied_bytes=done_bytes - saved_bytes,
+                size_bytes=total_bytes,
                 busy_ms=int(1000 * pace.busy_seconds),
             )
 
-        pieces, saved_at = _pieces(changes, work.offset_bytes), time.monotonic()
+        if total_bytes and not done_bytes:  # a move that is cancelled at once keeps its total
+            answer = report(work.offset_bytes)
+            if answer.snapshot_id != work.snapshot_id:
+                return answer
+        pieces = pieces_of(chunks, changes.size_bytes, is_flat=work.is_flat)
+        saved_at = time.monotonic()
         transfer = partial(self._transfer_piece, source, target)
         while burst := pace.burst(pieces):
-            copied = in_order(transfer, burst, is_small=_Piece.is_small)
+            copied = in_order(transfer, burst, is_small=Piece.is_small)
             with contextlib.closing(copied):
                 for piece in copied:
                     done_bytes += piece.changed_bytes
-                    total_bytes = max(done_bytes, self.report().size_bytes)
+                    total_bytes = max(done_bytes, total_bytes)
                     self._advance(done_bytes=done_bytes, size_bytes=total_bytes)
                     is_due = time.monotonic() > saved_at + _REPORT_SECONDS
                     if is_due and piece.done_bytes < changes.size_bytes:
                         answer = report(piece.done_bytes)
                         if answer.snapshot_id != work.snapshot_id:
                             return answer
-                        pace.load = may_rest * answer.load
+                        pace.load = answer.load if may_rest else 0.0
                         saved_bytes, saved_at = done_bytes, time.monotonic()
             self._throttle.stopped.wait(pace.end_burst())
         return report(changes.size_bytes)
 
-    def _transfer_piece(self, source: Volume, target: Volume, piece: _Piece) -> _Piece:
+    def _measure_later(self, source: Volume, work: pb.MoveWork) -> int:
+        """The bytes of the copies that follow this one, without those that cannot be read now."""
+        known, self._later_bytes = self._later_bytes, {}
+        for later in work.later:
+            key = later.snapshot_id, later.base_id
+            with contextlib.suppress(CurveError), contextlib.ExitStack() as stack:
+                if key not in known:
+                    snapshot = source
+                    if later.snapshot_id != work.snapshot_id:
+                        snapshot = stack.enter_context(self._open(later.snapshot_name))
+                    known[key] = self._measure(snapshot, later)
+                self._later_bytes[key] = known[key]
+        return sum(self._later_bytes.values())
+
+    def _measure(self, snapshot: Volume, later: pb.LaterCopy) -> int:
+        base = later.base_id, later.base_size_bytes
+        chunks = changed_chunks(snapshot, Changes(snapshot, snapshot.size, self._throttle, *base))
+        if later.is_head:  # the snapshot cannot tell the volume's writes from its discards
+            return sum(each.changed.bit_count() for each in chunks) * SECTOR_BYTES
+        return sum(each.data_bytes for each in chunks)
+
+    def _transfer_piece(self, source: Volume, target: Volume, piece: Piece) -> Piece:
         self._throttle.admit()
-        if not piece.has_data:
+        if not piece.writes:
             with self._writing():
                 target.discard(piece.offset, piece.size)
             return piece
-        data = bytearray(piece.size)
+        data = memoryview(bytearray(piece.size))
         with self._watch.waiting_for("the old pool"):
             source.readinto(piece.offset, data)
-        lacking_bytes = piece.size
+        lacking_bytes = piece.written_bytes
         with self._writing():
             while lacking_bytes:
                 lacking_bytes -= self.room.admit(lacking_bytes)
-            target.write(piece.offset, data)
+            for offset, size in piece.writes:
+                target.write(offset, data[offset - piece.offset :][:size])
         return piece
 
     @contextlib.contextmanager
@@ -166,58 +179,3 @@ class MoveJob(Job):
                     self._transfer.id,
                 ),
             ) from None
-
-
-def _changed(changes: Changes, offset_bytes: int) -> Iterator[tuple[int, int]]:
-    """For each chunk's length with changes: its offset, and one bit for each changed sector."""
-
-    def scan(offset: int) -> list[tuple[int, int]]:
-        changes.throttle.admit()
-        size = min(SCAN_BYTES - offset % SCAN_BYTES, changes.size_bytes - offset)
-        bitmap, step = changes.sectors(offset, size), len(_UNCHANGED_CHUNK)
-        return [
-            (offset + 8 * at * SECTOR_BYTES, bits)
-            for at in range(0, len(bitmap), step)
-            if not bitmap.startswith(_UNCHANGED_CHUNK, at)
-            and (bits := int.from_bytes(bitmap[at : at + step], "little"))
-        ]
-
-    first = offset_bytes - offset_bytes % CHUNK_BYTES
-    later = range(first - first % SCAN_BYTES + SCAN_BYTES, changes.size_bytes, SCAN_BYTES)
-    for found in in_order(scan, [first, *later]):
-        yield from found
-
-
-def _cost(ranges: list[Range]) -> int:
-    return sum(size + _REQUEST_BYTES for _, size in ranges)
-
-
-def _guess(changed: int) -> int:
-    """About the `_cost` of a chunk with these changed sectors."""
-    run_count = (changed & ~(changed << 1)).bit_count()
-    return min(changed.bit_count() * SECTOR_BYTES + run_count * _REQUEST_BYTES, CHUNK_BYTES)
-
-
-def _pieces(changes: Changes, offset_bytes: int) -> Iterator[_Piece]:
-    def ranges(start: int, bits: int) -> list[Range]:
-        runs = bit_runs(bits.to_bytes(-(-bits.bit_length() // 8), "little"))
-        found = ((start + first * SECTOR_BYTES, start + end * SECTOR_BYTES) for first, end in runs)
-        return [(at, min(end, changes.size_bytes) - at) for at, end in found]
-
-    def split(part: tuple[int, int]) -> list[_Piece]:
-        start, changed = part
-        size, allocated = min(CHUNK_BYTES, changes.size_bytes - start), changed
-        if changes.base_id:
-            allocated = int.from_bytes(changes.snapshot.block_status(start, size), "little")
-        pieces = [_Piece(*each, 0, False) for each in ranges(start, changed & ~allocated)]
-        for window in range(start, start + size, WINDOW_BYTES):
-            shift, mask = (window - start) // SECTOR_BYTES, (1 << _WINDOW_SECTORS) - 1
-            if wanted := (changed & allocated) >> shift & mask:
-                with_unchanged = ranges(window, allocated >> shift & mask)
-                found = min(ranges(window, wanted), with_unchanged, key=_cost)
-                pieces += (_Piece(*each, 0, True) for each in found[:-1])
-                pieces.append(_Piece(*found[-1], wanted.bit_count() * SECTOR_BYTES, True))
-        return pieces
-
-    for pieces in in_order(split, _changed(changes, offset_bytes)):
-        yield from pieces

@@ -8,15 +8,17 @@ loop.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from metaserver.domain.fencing import raised, without_attachments
+from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.reach import remove_volume
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.features.attachments.records import Fence
 from metaserver.features.transfers.records import PoolMove, PoolMoveStep, Transfer
-from metaserver.features.volumes.records import Volume, data_id, facts_of, moves_in
+from metaserver.features.volumes.records import Branch, Volume, data_id, facts_of, moves_in
 
 
 def move_of(transfer: Transfer) -> PoolMove:
@@ -53,14 +55,62 @@ def next_to_copy(state: MetaState, transfer: Transfer) -> Volume | None:
     return next((s for s in snapshots if twin_id(move, s.volume_id) not in state.volumes), None)
 
 
+def _base_of(state: MetaState, layer_id: int, last_id: int, has_twin: Callable[[int], bool]) -> int:
+    """The snapshot on which the copy of a layer builds, if that of `last_id` comes before it.
+
+    After a rollback, this is the snapshot that the volume went back to. If that one is deleted, the
+    target cannot go back to it, and the last copy is the nearest.
+    """
+    if state.log_version < LOG_0_7 or state.lineage.parent_of(layer_id) == last_id:
+        return last_id
+    below_last = {last_id, *(each.layer_id for each in state.lineage.ancestors(last_id))}
+    for layer in state.lineage.ancestors(layer_id):
+        if has_twin(layer.layer_id):
+            return layer.layer_id
+        if layer.layer_id in below_last:
+            break
+    return last_id
+
+
+def later_copies(state: MetaState, transfer: Transfer) -> Iterator[tuple[Volume, Volume]]:
+    """What follows the copy of a user's snapshot, each with its base. The volume comes last."""
+    move, snapshots = move_of(transfer), snapshots_of(state, transfer.volume_id)
+    ids, last_id = {each.volume_id for each in snapshots}, transfer.snapshot_id
+    for each in (*snapshots, state.volumes[transfer.volume_id]):
+        has_twin = each.snapshot and twin_id(move, each.volume_id) in state.volumes
+        if not has_twin and each.volume_id != transfer.snapshot_id:
+            yield each, state.volumes[_base_of(state, each.volume_id, last_id, ids.__contains__)]
+            last_id = each.volume_id
+
+
+def _follow_rollback(state: MetaState, move: PoolMove, snapshot: Volume) -> PoolMove:
+    """Rolls the target back as the volume was, so that the twins share what their originals do.
+
+    The worker attaches the target again, which waits until every copyset has applied the branch.
+    """
+
+    def has_twin(layer_id: int) -> bool:
+        return layer_id in state.volumes and twin_id(move, layer_id) in state.volumes
+
+    base_id = _base_of(state, snapshot.volume_id, move.copied_id, has_twin)
+    if base_id != move.copied_id:
+        target, twin = state.volumes[move.target_id], state.volumes[twin_id(move, base_id)]
+        branch = Branch(state.next_version(), twin.volume_id, twin.size_bytes, target.size_bytes)
+        target = replace(without_attachments(target, ()), branch=branch, version=branch.serial)
+        state.put_volume(target)
+        state.lineage.branch(target.volume_id, twin.volume_id)
+    return replace(move, copied_id=base_id)
+
+
 def begin_copy(state: MetaState, transfer: Transfer, snapshot: Volume) -> None:
     """If the volume has grown, the worker's next attach fences the added copysets (R12)."""
-    target = state.volumes[move_of(transfer).target_id]
+    move = _follow_rollback(state, move_of(transfer), snapshot)
+    target = state.volumes[move.target_id]
     if snapshot.size_bytes > target.size_bytes:
         target = replace(target, size_bytes=snapshot.size_bytes, version=state.next_version())
         state.put_volume(without_attachments(target, ()))
     reading = replace(transfer, snapshot_id=snapshot.volume_id)
-    put_move(state, reading, replace(move_of(transfer), offset_bytes=0))
+    put_move(state, reading, replace(move, offset_bytes=0))
 
 
 def offer_round(state: MetaState, hidden: Volume) -> None:

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
+import random
+import time
 
 import pytest
 from harness.cluster import RunningCluster
@@ -10,8 +13,11 @@ from harness.loads.moving import GIB, Writing, is_allocated_alike
 from harness.models.volume import KIB, MIB, Model
 from harness.wait import eventually
 
+from curve_py.backup.changes import Changes
+from curve_py.backup.parallel import Throttle
 from curve_py.client import AttachMode
 from curve_py.errors import ConflictError, FencedError, NoSpaceError
+from curve_py.worker.move_pieces import changed_chunks
 
 
 @pytest.fixture(scope="module")
@@ -147,6 +153,85 @@ def test_a_thin_volume_stays_thin(client):
         assert is_allocated_alike(moved, twin)
         assert moved.read(moved.size - 8 * KIB, 8 * KIB) == b"t" * 8 * KIB
         assert moved.read(700 * GIB, 9 * KIB) == bytes(512) + b"t" * 8 * KIB + bytes(512)
+
+
+def test_snapshots_keep_their_space_and_their_diffs(client):
+    volumes, snapshots, rng = client.volumes(), client.snapshots(), random.Random(1)
+    model, names = Model(client), ["db@full", "db@one", "db@aside", "db@grown", "db@last"]
+    model.create("db")
+    model.write("db", 0, 4 * MIB)
+
+    def scatter():
+        model.scribble("db")
+        with volumes.open("db") as volume:
+            for offset in rng.sample(range(0, volume.size, 4 * KIB), 100):
+                model._write(volume, offset, 4 * KIB)
+
+    def diffs():
+        pairs = [*itertools.combinations(names, 2), *((None, name) for name in names)]
+        return {(base, name): list(snapshots.diff(name, base)) for base, name in pairs}
+
+    for name in names:
+        if name == "db@grown":
+            snapshots.rollback("db@one")
+            volumes.resize("db", 6 * MIB)
+            model.copy("db@one", "db", 6 * MIB)
+        scatter()
+        model.snapshot(name)
+    scatter()
+    volumes.clone("db", "head")
+    before = diffs()
+    with volumes.open("db@last") as last, volumes.open("head", AttachMode.READ_ONLY) as head:
+        head_changes = head.block_status(0, head.size, changed_since=last.attachment.volume_id)
+    volumes.delete("head")
+    readings = []
+
+    def steady_bytes():
+        """The stores count a write after its flush, and free a merged layer later."""
+        readings.append(volumes.usage("db").allocated_bytes)
+        time.sleep(0.2)
+        return len(readings) > 10 and len(set(readings[-10:])) == 1 and readings[-1]
+
+    used_bytes, totals = eventually(steady_bytes), set()
+    for pool in ("fast", "default"):
+        task_id = volumes.move("db", pool, wait=False).move_id
+        done = client.transfers().wait(task_id, progress=lambda task: totals.add(task.size_bytes))
+        # The total is known from the start. It also counts the discards behind the last snapshot.
+        assert all(1 <= total / done.done_bytes < 1.2 for total in totals - {0}), totals
+        assert diffs() == before
+        readings.clear()
+        assert eventually(steady_bytes) <= 1.1 * used_bytes
+    model.verify()
+    snapshots.create("db@head")
+    with volumes.open("db@head") as head:
+        last_id = snapshots.get("db@last").snapshot_id
+        assert head.block_status(0, head.size, changed_since=last_id) == head_changes
+
+
+def test_a_round_of_a_thin_volume_costs_what_has_changed(client, monkeypatch):
+    volumes, size = client.volumes(), 16 * 1024 * GIB
+    volumes.create("thin", size)
+    with volumes.open("thin") as volume:
+        volume.write(5 * GIB, b"a" * 4 * KIB)
+        client.snapshots().create("thin@a")
+        for offset in (0, size - 4 * KIB):
+            volume.write(offset, b"b" * 4 * KIB)
+        client.snapshots().create("thin@b")
+    assert volumes.move("thin", "fast").pool == "fast"
+    with volumes.open("thin@b") as moved:
+        asked, status = [], moved.block_status
+
+        def counted(offset, size, **options):
+            asked.append(size)
+            return status(offset, size, **options)
+
+        monkeypatch.setattr(moved, "block_status", counted)
+        base_id = client.snapshots().get("thin@a").snapshot_id
+        chunks = changed_chunks(moved, Changes(moved, size, Throttle(), base_id, size))
+        assert [each.offset for each in chunks] == [0, size - 16 * MIB]
+        assert asked == [16 * MIB] * 4
+        assert moved.read(size - 4 * KIB, 4 * KIB) == b"b" * 4 * KIB
+        assert moved.read(5 * GIB, 4 * KIB) == b"a" * 4 * KIB
 
 
 def test_writers_and_readers_go_on_there_and_back(client):

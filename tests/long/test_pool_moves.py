@@ -10,6 +10,7 @@ import signal
 import statistics
 import subprocess
 import time
+from pathlib import Path
 
 import pytest
 from harness.cluster import RunningCluster
@@ -22,7 +23,7 @@ from curve_py.bench.suites import Job
 from curve_py.bench.systems import CurveSystem
 
 GIB = 1 << 30
-BUSY_BYTES = GIB // 4
+IDLE_BYTES, BUSY_BYTES = 2 * GIB, GIB // 4
 BASELINE_SECONDS = 30  # of which the first half does not count, because the WAL absorbs a burst
 WRITES = {"rw": "randwrite", "bs": "4k", "iodepth": "16", "norandommap": "1", "randrepeat": "0"}
 VERIFIED = {"rw": "randwrite", "bsrange": "4k-128k", "iodepth": "8", "verify": "crc32c"}
@@ -104,14 +105,41 @@ def under_fio(site, client, name, options, size_bytes):
     print(f"{name}: the longest request took {result.measures['max_us'] / 1e6:.2f} s")
 
 
+def cpu_seconds(site):
+    """So far, of the stores, of the workers, and of this process's children that have ended."""
+
+    def of(pids):
+        stats = (Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split() for pid in pids)
+        return sum(int(each[11]) + int(each[12]) for each in stats) / os.sysconf("SC_CLK_TCK")
+
+    stores, workers = of(site.pids("chunkserver").values()), of(site.signal_workers(0))
+    return {"stores": stores, "worker": workers, "fio": sum(os.times()[2:4])}
+
+
+@contextlib.contextmanager
+def printing_cpu(site, label, size_bytes):
+    """With the flush that follows the writes."""
+    before = cpu_seconds(site)
+    yield
+    CurveSystem(site.local).wait_drained()
+    used = {name: seconds - before[name] for name, seconds in cpu_seconds(site).items()}
+    each = ", ".join(f"{name} {seconds * GIB / size_bytes:.2f}" for name, seconds in used.items())
+    print(f"{label}: CPU seconds per GiB: {each}")
+
+
 def test_an_idle_volume(site, client):
-    client.volumes().create("idle", 2 * GIB)
-    seconds = fill(site, "idle", 2 * GIB)
+    """Two processors allow a ratio of 0.8 only if a move needs at most 2.5 CPU seconds for each
+    second of the client's writes.
+    """
+    client.volumes().create("idle", IDLE_BYTES)
+    with printing_cpu(site, "writing", IDLE_BYTES):
+        seconds = fill(site, "idle", IDLE_BYTES)
     for pool in ("fast", "default"):
-        CurveSystem(site.local).wait_drained()
-        began = time.monotonic()
-        assert client.volumes().move("idle", pool).pool == pool
-        print(f"idle: {seconds / (time.monotonic() - began):.2f} of {2048 / seconds:.0f} MiB/s")
+        with printing_cpu(site, "moving", IDLE_BYTES):
+            began = time.monotonic()
+            assert client.volumes().move("idle", pool).pool == pool
+            ratio = seconds / (time.monotonic() - began)
+        print(f"idle: {ratio:.2f} of {IDLE_BYTES / 2**20 / seconds:.0f} MiB/s")
 
 
 @pytest.mark.parametrize(("name", "options"), [("writes", WRITES), ("verified", VERIFIED)])

@@ -120,11 +120,12 @@ def _news(before: TaskList | None, tasks: TaskList) -> Iterator[str]:
         for task in tasks.ended
         if task.task_id not in known_ended
     ]
-    known_states = {(each.task_id, each.state) for each in before.transfers} if before else set()
+    earlier = before.transfers if before else ()
+    known_states = {(each.task_id, each.state, each.throttling) for each in earlier}
     lines += [
         (each.ended_at_ms or int(1000 * time.time()), transfer_sentence(each))
         for each in tasks.transfers
-        if (each.task_id, each.state) not in known_states
+        if (each.task_id, each.state, each.throttling) not in known_states
     ]
     for record in tasks.passes:
         if record.at_ms not in known_passes:

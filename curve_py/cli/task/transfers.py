@@ -16,7 +16,8 @@ COLUMNS = ("#task", "kind", "of", "state", "#done", "#in all", "to or from")
 
 
 def transfer_row(task: TransferInfo) -> tuple[object, ...]:
-    state = f"{task.state}: {task.error}" if task.error else task.state
+    why = f"{task.error} {task.throttling}".strip()
+    state = f"{task.state}: {why}" if why else task.state
     sizes = map(format_size, (task.done_bytes, task.size_bytes))
     return task.task_id, task.kind, task.name, state, *sizes, task.url
 
@@ -24,12 +25,13 @@ def transfer_row(task: TransferInfo) -> tuple[object, ...]:
 def transfer_sentence(task: TransferInfo) -> str:
     kind = task.kind if task.kind in ("load", "move") else "backup"
     what = f"{kind} of {task.name} {'from' if kind == 'load' else 'to'}"
-    return f"task {task.task_id}, {what} {task.url}: {task.state}. {task.error}".rstrip(". ")
+    why = f"{task.error} {task.throttling}".strip()
+    return f"task {task.task_id}, {what} {task.url}: {task.state}. {why}".rstrip(". ")
 
 
 @contextlib.contextmanager
 def following(output: Output) -> Iterator[OnProgress]:
-    """Shows a bar, and says once why the transfer waits."""
+    """Shows a bar, and says once why the transfer waits or throttles."""
     told: set[str] = set()
     with output.progress(of_bytes=True) as show:
 
@@ -40,6 +42,9 @@ def following(output: Output) -> Iterator[OnProgress]:
                 told.add(task.error)
                 who = f"Task {task.task_id}" if task.task_id else "The download"
                 output.note(f"{who} waits. {task.error}")
+            if task.throttling and task.throttling not in told:
+                told.add(task.throttling)
+                output.note(task.throttling)
 
         yield update
 

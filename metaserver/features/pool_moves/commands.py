@@ -153,6 +153,7 @@ def _at(state: MetaState, transfer_id: int, *steps: PoolMoveStep) -> Transfer:
 _BEFORE_SWITCH = PoolMoveStep.COPYING, PoolMoveStep.FROZEN
 
 
+@since(LOG_0_7, "size_bytes")
 @since(LOG_0_6)
 @dataclass(frozen=True, slots=True)
 class ReportCopy(Command[Done]):
@@ -164,6 +165,7 @@ class ReportCopy(Command[Done]):
     offset_bytes: int
     copied_bytes: int  # since the last report
     request_id: bytes = b""
+    size_bytes: int = 0  # of the whole move; 0: not known
 
 
 @handles(ReportCopy, COPIED, fates.TASKS, QUIET)
@@ -177,9 +179,15 @@ def report_copy(state: MetaState, command: ReportCopy) -> Done:
         return Done(changed=False)
     snapshot = state.volumes[transfer.snapshot_id]
     offset_bytes = min(command.offset_bytes, snapshot.size_bytes)
-    if offset_bytes <= move.offset_bytes:
-        return Done(changed=False)
-    copied_bytes = move.copied_bytes + command.copied_bytes
+    has_advanced, copied_bytes = offset_bytes > move.offset_bytes, move.copied_bytes
+    if has_advanced:
+        copied_bytes += command.copied_bytes
+    if command.size_bytes:  # the task shows it without a worker, and after its end
+        size_bytes = max(command.size_bytes, copied_bytes)
+        progress = replace(transfer.progress, size_bytes=size_bytes, done_bytes=copied_bytes)
+        transfer = put_move(state, replace(transfer, progress=progress), move)
+    if not has_advanced:
+        return Done(changed=bool(command.size_bytes))
     move = replace(move, offset_bytes=offset_bytes, copied_bytes=copied_bytes)
     transfer = put_move(state, transfer, move)
     if offset_bytes == snapshot.size_bytes and snapshot.hidden:

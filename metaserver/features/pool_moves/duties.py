@@ -56,14 +56,29 @@ _HEALTH = "See: curve health"
 
 
 @dataclass(slots=True)
+class OpenRound:
+    """A round copies the snapshots that wait at its start, and then one more: a user's if one comes
+    meanwhile, and otherwise a hidden one.
+    """
+
+    serial: int  # of the newest snapshot at its start
+    copied_bytes: int  # by the move until then
+    began_at: float
+    reported_at: float  # by the worker
+    busy_seconds: dict[int, float] = field(default_factory=dict)  # of the worker, by snapshot
+
+    def note(self, snapshot_id: int, busy_seconds: float) -> None:
+        self.reported_at, self.busy_seconds[snapshot_id] = clock.monotonic(), busy_seconds
+
+
+@dataclass(slots=True)
 class Run:
     """What the leader knows of a move beyond its record."""
 
     asked_at: float = -math.inf  # by the worker
-    busy_seconds: float = 0.0  # of the worker, in the present copy
     load: float = 0.0  # the volume's mean requests in flight
     pacing: Pacing = field(default_factory=Pacing)
-    round_began: tuple[float, int] | None = None  # when, and the bytes that were copied until then
+    round: OpenRound | None = None
     thaw_at: float = 0.0
     surveyed_at: float = -math.inf
     obstacle: CurveError | None = None
@@ -161,6 +176,7 @@ class PoolMoves:
                     raise
                 except CurveError as error:
                     run.hold_up(error)
+                    run.round = None
                     run.pacing.start_over()
                     await asyncio.sleep(_LOOK_SECONDS)
                 await wait_for(changed, _LOOK_SECONDS)
@@ -174,6 +190,7 @@ class PoolMoves:
         elif move.step is PoolMoveStep.FROZEN:
             await self._switch_or_thaw(transfer, run)
         elif await self._survey(transfer, run) and transfer.is_active:
+            self._count_rounds(transfer, run)
             if run.pacing.bandwidth != move.write_bandwidth:
                 limit = commands.LimitMovingVolume(transfer.transfer_id, run.pacing.bandwidth)
                 await self._meta.change(limit)
@@ -189,7 +206,7 @@ class PoolMoves:
         if now < run.surveyed_at + _SURVEY_SECONDS or not has_begun:
             return True
         run.surveyed_at = now
-        if run.round_began and run.pacing.is_overdue(now - run.round_began[0]):
+        if run.round and run.pacing.is_overdue(now - run.round.reported_at):
             run.pacing.bandwidth = 0
         volume = self._state.volumes[transfer.volume_id]
         try:
@@ -208,10 +225,34 @@ class PoolMoves:
             commands.AbandonPoolMove(at_ms, transfer_id, why.message, why.remedy)
         )
 
+    def _count_rounds(self, transfer: Transfer, run: Run) -> None:
+        """Users' snapshots count too, because a schedule may leave no gap for a hidden one."""
+        state, move, now = self._state, move_of(transfer), clock.monotonic()
+        last = state.volumes.get(move.copied_id)
+        if (ended := run.round) and last and facts_of(last).serial > ended.serial:
+            size_bytes, seconds = move.copied_bytes - ended.copied_bytes, now - ended.began_at
+            run.round = None
+            run.pacing.has_clients = bool(state.volumes[transfer.volume_id].attachments)
+            run.pacing.note(Round(size_bytes, seconds, sum(ended.busy_seconds.values()), now))
+            about = {"volume": transfer.name, "bytes": size_bytes, "limit": run.pacing.bandwidth}
+            _log.info("a move's round ended", extra=about | {"ms": round(1000 * seconds)})
+        if transfer.snapshot_id and not run.round and now >= run.pacing.rests_until:
+            run.round = self._new_round(transfer)
+
+    def _new_round(self, transfer: Transfer) -> OpenRound:
+        state, move, now = self._state, move_of(transfer), clock.monotonic()
+        used = filter(None, map(state.volumes.get, (transfer.snapshot_id, move.copied_id)))
+        known = (*used, *pool_moves.snapshots_of(state, transfer.volume_id)[-1:])
+        serial = max((facts_of(each).serial for each in known), default=0)
+        return OpenRound(serial, move.copied_bytes, now, now)
+
     async def _copy_snapshots(self, transfer: Transfer, run: Run) -> bool:
         """Returns whether the worker has a snapshot to copy."""
         state, transfer_id = self._state, transfer.transfer_id
-        if not transfer.snapshot_id:
+        if (branch := state.volumes[move_of(transfer).target_id].branch) and branch.lost:
+            cause = "A copyset of the new pool has lost a snapshot of the copy."
+            await self._abandon(transfer, UnavailableError(cause, "Repeat the move."))
+        elif not transfer.snapshot_id:
             if pool_moves.next_to_copy(state, transfer) is None:
                 return False
             await self._meta.change(commands.AdvancePoolMove(transfer_id))
@@ -234,13 +275,8 @@ class PoolMoves:
     async def _catch_up(self, transfer: Transfer, run: Run) -> None:
         """Begins the next round, or freezes the volume if the last one was short."""
         move, now = move_of(transfer), clock.monotonic()
-        if run.round_began:
-            (began_at, bytes_before), run.round_began = run.round_began, None
-            size_bytes = move.copied_bytes - bytes_before
-            run.pacing.note(Round(size_bytes, now - began_at, run.busy_seconds, now))
-            about = {"volume": transfer.name, "bytes": size_bytes, "limit": run.pacing.bandwidth}
-            _log.info("a move's round ended", extra=about | {"ms": round(1000 * (now - began_at))})
         if not run.has_worker:
+            run.round = None
             run.pacing.start_over()
             return
         if now < run.pacing.rests_until:
@@ -255,11 +291,9 @@ class PoolMoves:
         if run.pacing.is_short(now):
             await self._freeze(transfer, run)
             return
-        if run.pacing.bandwidth != move.write_bandwidth:
-            limit = commands.LimitMovingVolume(transfer.transfer_id, run.pacing.bandwidth)
-            await self._meta.change(limit)
+        begun, run.round = run.round or self._new_round(transfer), None
         await self._take_snapshot(transfer, _SNAPSHOT_SECONDS)
-        run.round_began = now, move.copied_bytes
+        run.round = begun
         run.go_on()
 
     async def _take_snapshot(self, transfer: Transfer, seconds: float) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
@@ -16,7 +16,7 @@ from curve_py.proto import transfer_pb2 as pb
 from metaserver.api.convert import check_reference, request_id_of
 from metaserver.api.rpc import PROVISIONERS, Calls, rpc, to
 from metaserver.domain.log_version import LOG_0_7
-from metaserver.domain.pool_moves import move_of
+from metaserver.domain.pool_moves import later_copies, move_of
 from metaserver.domain.state import Changes
 from metaserver.features.pool_moves.commands import COPIED, MOVED, MoveVolume, ReportCopy
 from metaserver.features.pool_moves.duties import PoolMoves
@@ -24,7 +24,7 @@ from metaserver.features.pool_moves.protection import Comparison
 from metaserver.features.pools.records import Pool
 from metaserver.features.transfers.records import PoolMoveStep, Transfer
 from metaserver.features.transfers.room import check_fits
-from metaserver.features.volumes.records import Volume
+from metaserver.features.volumes.records import Volume, facts_of
 
 _POLL_SECONDS = 1.0
 
@@ -93,7 +93,9 @@ class PoolMoveCalls(Calls):
         transfer = self._open_move(request.transfer_id)
         run = self._moves.run_of(transfer)
         if request.snapshot_id and self._has_target(transfer, request):
-            run.asked_at, run.busy_seconds = clock.monotonic(), request.busy_ms / 1000
+            run.asked_at = clock.monotonic()
+            if run.round:
+                run.round.note(request.snapshot_id, request.busy_ms / 1000)
             await self._meta.change(
                 ReportCopy(
                     request.transfer_id,
@@ -101,6 +103,7 @@ class PoolMoveCalls(Calls):
                     request.snapshot_id,
                     request.offset_bytes,
                     request.copied_bytes,
+                    size_bytes=request.size_bytes if self._state.log_version >= LOG_0_7 else 0,
                 )
             )
         with (
@@ -149,6 +152,20 @@ class PoolMoveCalls(Calls):
             offset_bytes=move.offset_bytes,
             copied_bytes=move.copied_bytes,
             load=0.0 if move.write_bandwidth or is_frozen else run.load,
-            is_round=snapshot.hidden,
+            is_round=facts_of(snapshot).serial > transfer.transfer_id,
             is_last=is_frozen,
+            is_flat=not self._state.lineage.parent_of(move.target_id),
+            later=() if snapshot.hidden or is_frozen else self._later(transfer),
         )
+
+    def _later(self, transfer: Transfer) -> Iterator[pb.LaterCopy]:
+        """The worker compares the volume from the side of its base, and never attaches it."""
+        for each, base in later_copies(self._state, transfer):
+            opened, other = (each, base) if each.snapshot else (base, each)
+            yield pb.LaterCopy(
+                snapshot_name=opened.name,
+                snapshot_id=opened.volume_id,
+                base_id=other.volume_id,
+                base_size_bytes=other.size_bytes,
+                is_head=each.snapshot is None,
+            )

@@ -9,6 +9,7 @@ from itertools import islice
 
 from curve_py.access.credential import Credential
 from curve_py.proto import transfer_pb2 as pb
+from curve_py.sizes import format_size
 from metaserver.adapters.sealing import unseal
 from metaserver.api.convert import target_message
 from metaserver.domain import repositories
@@ -51,7 +52,17 @@ def transfer_message(workers: Workers, transfer: Transfer) -> pb.Transfer:
         worker=worker,
         restores=content.version if content and content.format == "backup" else "",
         imports=content.version if content and content.format in ("raw", "qcow2") else "",
+        throttling=_throttling(transfer),
         **{name: value for name, value in asdict(progress).items() if name not in _UNSHOWN},
+    )
+
+
+def _throttling(transfer: Transfer) -> str:
+    if not (transfer.move and transfer.move.write_bandwidth):
+        return ""
+    return (
+        f"Writes to '{transfer.name}' are limited to {format_size(transfer.move.write_bandwidth)}"
+        "/s, because the copy does not catch up with them. The limit ends with the move."
     )
 
 

@@ -49,8 +49,10 @@ export function buttons(task) {
 }
 
 /** @param {api.Answer} task */
-export const state = ({ state, error, remedy }) =>
-  html`<${State} tone=${TONES[state]} state=${state} why=${`${error} ${remedy}`.trim()} />`;
+export function state({ state, error, remedy, throttling }) {
+  const why = `${error} ${remedy} ${throttling}`.trim();
+  return html`<${State} tone=${throttling ? "warn" : TONES[state]} state=${state} why=${why} />`;
+}
 
 /** @param {api.Answer} task */
 export const progress = ({ done_bytes, size_bytes }) => html`

@@ -40,8 +40,20 @@ def test_a_faster_writer_gets_a_quarter_of_the_rate_of_the_copy(write_rate):
     assert left_bytes <= COPY_RATE // 2
 
 
-def test_a_slow_cluster_gets_a_pause_only_for_few_changes():
-    assert catch_up(COPY_RATE, overhead_seconds=2)[1] <= MIB
+def test_a_slow_cluster_gets_a_pause_only_for_few_changes_and_keeps_most_of_its_writes():
+    limits, left_bytes = catch_up(COPY_RATE, overhead_seconds=1)
+    assert left_bytes <= COPY_RATE // 2
+    assert set(limits) == {0, COPY_RATE // 4}
+
+
+@pytest.mark.parametrize(
+    ("seconds", "has_clients", "is_short"), [(1.5, True, True), (3, True, False), (3, False, True)]
+)
+def test_small_rounds_count_as_short_only_if_a_pause_would_be(seconds, has_clients, is_short):
+    pacing = Pacing(has_clients=has_clients)
+    for number in (1, 2):
+        pacing.note(Round(4096, seconds, 0.01, number * seconds))
+    assert pacing.is_short(2 * seconds) == is_short
 
 
 def test_a_writer_is_left_alone_if_no_limit_helps():

@@ -10,8 +10,8 @@ from harness.commands.snapshots import GIB, World
 
 from curve_py import volume_map
 from curve_py.access.key import Role
-from metaserver.domain import transfers
-from metaserver.domain.log_version import LOG_0_6
+from metaserver.domain import pool_moves, transfers
+from metaserver.domain.log_version import LOG_0_6, LOG_0_7
 from metaserver.domain.results import Postponed, Refusal
 from metaserver.domain.state_file import restore
 from metaserver.features.access.records import KeyRecord
@@ -225,6 +225,81 @@ def test_a_resize_makes_the_worker_attach_the_larger_target(world):
     assert world.state.volumes[world.task.move.target_id].size_bytes == 100 * GIB
     world.attach_worker()
     assert world.report().changed
+
+
+def roll_back_to_a(world):
+    """`db@aside` and `db@b` both follow `db@a`."""
+    world.take("db@aside")
+    world.roll_back("db@a")
+    world.confirm("db")
+    world.take("db@b")
+
+
+def copy_with_branches(world):
+    """Returns the name of the base of each copy."""
+    bases = []
+    world.run(c.AdvancePoolMove(world.task_id))
+    while world.task.snapshot_id:
+        target, base = map(
+            world.state.volumes.get, (world.task.move.target_id, world.task.move.copied_id)
+        )
+        if target.is_branching:
+            assert isinstance(world.report(), Refusal)
+            assert isinstance(world.attach(target.name), Postponed)
+            world.confirm(target.name)
+            world.attach_worker()
+        bases.append(base and base.name)
+        world.report()
+        world.run(c.AdvancePoolMove(world.task_id, world.task.snapshot_id))
+    return bases
+
+
+@pytest.mark.parametrize(("version", "parent"), [(LOG_0_6, "db@aside"), (LOG_0_7, "db@a")])
+def test_a_snapshot_that_a_rollback_left_aside_stays_aside(world, version, parent):
+    world.state.raise_log_version(version)
+    roll_back_to_a(world)
+    world.move()
+    assert copy_with_branches(world) == [None, "db@a", parent]
+    world.freeze()
+    world.fence()
+    world.copy_round()
+    assert world.switch().changed
+    assert world.state.lineage.parent_of(world.get("db@b").volume_id) == world.get(parent).volume_id
+    assert world.get("db").branch is None
+
+
+def test_the_target_does_not_go_back_beyond_a_deleted_fork(world):
+    world.state.raise_log_version(LOG_0_7)
+    world.take("db@fork")
+    world.take("db@aside")
+    world.roll_back("db@fork")
+    world.confirm("db")
+    world.take("db@b")
+    world.delete("db@fork", force=True)
+    world.move()
+    assert copy_with_branches(world) == [None, "db@a", "db@aside"]
+
+
+def test_the_total_counts_each_later_copy_from_its_base(world):
+    world.state.raise_log_version(LOG_0_7)
+    roll_back_to_a(world)
+    world.move()
+    world.run(c.AdvancePoolMove(world.task_id))
+    later = [(a.name, b.name) for a, b in pool_moves.later_copies(world.state, world.task)]
+    assert later == [("db@aside", "db@a"), ("db@b", "db@a"), ("db", "db@b")]
+
+
+def test_a_cancelled_move_keeps_its_progress(world):
+    world.state.raise_log_version(LOG_0_7)
+    world.move()
+    world.run(c.AdvancePoolMove(world.task_id))
+    report = c.ReportCopy(world.task_id, world.worker.attachment_id, world.task.snapshot_id, 0, 0)
+    world.run(replace(report, size_bytes=900))
+    assert world.task.progress == Progress(900, 0)
+    for _ in range(2):  # the answer to the first was lost
+        world.run(replace(report, offset_bytes=1 << 24, copied_bytes=300, size_bytes=900))
+    world.cancel()
+    assert world.state.transfers.get(world.task_id).progress == Progress(900, 300)
 
 
 def test_clones_keep_the_old_layers(world):
