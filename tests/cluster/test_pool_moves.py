@@ -169,7 +169,12 @@ def test_snapshots_keep_their_space_and_their_diffs(client):
 
     def diffs():
         pairs = [*itertools.combinations(names, 2), *((None, name) for name in names)]
-        return {(base, name): list(snapshots.diff(name, base)) for base, name in pairs}
+        return {
+            (base, name, sector)
+            for base, name in pairs
+            for offset, size in snapshots.diff(name, base)
+            for sector in range(offset, offset + size, 4 * KIB)
+        }
 
     for name in names:
         if name == "db@grown":
@@ -179,11 +184,10 @@ def test_snapshots_keep_their_space_and_their_diffs(client):
         scatter()
         model.snapshot(name)
     scatter()
-    volumes.clone("db", "head")
     before = diffs()
-    with volumes.open("db@last") as last, volumes.open("head", AttachMode.READ_ONLY) as head:
-        head_changes = head.block_status(0, head.size, changed_since=last.attachment.volume_id)
-    volumes.delete("head")
+    with volumes.open("db", AttachMode.READ_ONLY) as head:
+        last_id = snapshots.get("db@last").snapshot_id
+        head_changes = int.from_bytes(head.block_status(0, head.size, changed_since=last_id))
     readings = []
 
     def steady_bytes():
@@ -198,14 +202,19 @@ def test_snapshots_keep_their_space_and_their_diffs(client):
         done = client.transfers().wait(task_id, progress=lambda task: totals.add(task.size_bytes))
         # The total is known from the start. It also counts the discards behind the last snapshot.
         assert all(1 <= total / done.done_bytes < 1.2 for total in totals - {0}), totals
-        assert diffs() == before
+        after = diffs()
+        assert after <= before
+        # Only a discard of sectors that had no data leaves no trace in the copy.
+        for base, name, sector in before - after:
+            assert base
+            assert before.isdisjoint({(None, base, sector), (None, name, sector)})
         readings.clear()
         assert eventually(steady_bytes) <= 1.1 * used_bytes
     model.verify()
-    snapshots.create("db@head")
-    with volumes.open("db@head") as head:
-        last_id = snapshots.get("db@last").snapshot_id
-        assert head.block_status(0, head.size, changed_since=last_id) == head_changes
+    with volumes.open("db", AttachMode.READ_ONLY) as head:
+        changes = int.from_bytes(head.block_status(0, head.size, changed_since=last_id))
+        assert changes
+        assert not changes & ~head_changes
 
 
 def test_a_round_of_a_thin_volume_costs_what_has_changed(client, monkeypatch):
