@@ -55,7 +55,7 @@ void LayerOrders::carry_out_in(Copyset& copyset, const LayerOrder& order, Items 
       return propose(copyset, CommandType::kLoad, order.version, items, std::move(answer));
     case LayerStep::kFlatten:
       if (!find_current(copyset.id)) return answer(Code::kNotLeader);
-      if (!jobs_.flatten(copyset, items[0].volume)) return answer(Code::kTimeout);
+      if (!jobs_.flatten(copyset, items[0].volume, order.hold_ns)) return answer(Code::kTimeout);
       return store_.replica.confirm_leadership(copyset.id,
                                                [answer = std::move(answer)](bool leads) {
                                                  answer(leads ? Code::kOk : Code::kNotLeader);

@@ -66,10 +66,11 @@ void LayerJobs::stop() {
 
 // ---- events
 
-bool LayerJobs::flatten(Copyset& copyset, VolumeId volume) {
+bool LayerJobs::flatten(Copyset& copyset, VolumeId volume, uint64_t duration_ns) {
   if (reads_a_loading_base(copyset, volume)) return false;
   if (!inheriting_layer(copyset, volume)) return true;
-  states_[copyset].flatten_until_ns[volume] = store_.now_ns() + kFlattenWishNs;
+  if (duration_ns == 0 || duration_ns > kFlattenWishNs) duration_ns = kFlattenWishNs;
+  states_[copyset].flatten_until_ns[volume] = store_.now_ns() + duration_ns;
   table_changed(copyset);
   return false;
 }

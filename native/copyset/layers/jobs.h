@@ -32,8 +32,9 @@ class LayerJobs {
   ~LayerJobs();
   void stop();
 
-  // Returns true if the volume inherits nothing. Otherwise the leader works on that for a while.
-  [[nodiscard]] bool flatten(Copyset& copyset, VolumeId volume);
+  // Returns true if the volume inherits nothing. Otherwise the leader works on that for a while,
+  // or for `duration_ns` if that is not 0. A later call replaces that time, also by a shorter one.
+  [[nodiscard]] bool flatten(Copyset& copyset, VolumeId volume, uint64_t duration_ns);
   // Whether clients should write to the head's parent, so that the head gets no new sectors.
   bool empties(const Copyset& copyset, const Layer& head) const;
 
