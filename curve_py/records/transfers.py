@@ -15,7 +15,7 @@ class TransferInfo:
     """A task that copies data out of the cluster, into it, or between its pools."""
 
     task_id: int
-    kind: str  # backup, load, move, metadata
+    kind: str  # backup, load, move, flatten, metadata
     state: (
         str  # queued, running, waiting (it has an error, and tries again), failed, done, cancelled
     )

@@ -118,6 +118,7 @@ class VolumeInfo:
     moving_to: str = ""
     origin: OriginInfo | None = None  # None: created empty, or before the upgrade to 0.7.0
     lost_at_ms: int = 0  # not 0: it may lack writes, whose loss was accepted at that time
+    flatten_id: int = 0  # not 0: this task flattens it
 
 
 @dataclass(frozen=True, slots=True)

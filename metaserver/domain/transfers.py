@@ -132,6 +132,10 @@ def end(state: MetaState, transfer: Transfer, how: TransferState, at_ms: int) ->
         if how is TransferState.CANCELLED:
             pool_moves.discard_target(state, transfer.move)
         transfer = pool_moves.thaw(state, transfer)
+    if transfer.kind is TransferKind.FLATTEN:
+        clone = state.volumes.get(transfer.volume_id)
+        if clone and clone.flattening:
+            state.put_volume(replace(clone, flattening=False, version=state.next_version()))
     if how is not TransferState.FAILED:
         transfer = replace(transfer, remote=replace(transfer.remote, secrets=""))
         if base := state.volumes.get(transfer.base_id):

@@ -45,6 +45,7 @@ from metaserver.features.chunkservers.peers import Peers
 from metaserver.features.chunkservers.rpc import ChunkserverCalls
 from metaserver.features.chunkservers.silences import Silences
 from metaserver.features.clones.duties import Clones
+from metaserver.features.clones.flattening import Flattenings
 from metaserver.features.clones.rpc import CloneCalls
 from metaserver.features.events.duties import Observer
 from metaserver.features.events.rpc import EventCalls
@@ -64,6 +65,7 @@ from metaserver.features.mirrors.sightings import Sightings
 from metaserver.features.mirrors.steps import MirrorStepCalls
 from metaserver.features.policies.duties import PolicyKeeper
 from metaserver.features.policies.rpc import PolicyCalls
+from metaserver.features.pool_moves.commands import AbandonPoolMove
 from metaserver.features.pool_moves.duties import PoolMoves
 from metaserver.features.pool_moves.rpc import PoolMoveCalls
 from metaserver.features.pools.duties import Forming, Pools
@@ -105,6 +107,8 @@ from metaserver.features.status.roll_call import RollCall
 from metaserver.features.status.rpc import StatusCalls
 from metaserver.features.status.transfer_metrics import TransferMetrics
 from metaserver.features.status.volume_metrics import VolumeMetrics
+from metaserver.features.transfers.admission import Admission
+from metaserver.features.transfers.needs import Needs
 from metaserver.features.transfers.rpc import TransferCalls
 from metaserver.features.transfers.workers import Workers
 from metaserver.features.trash.duties import TrashKeeper
@@ -217,6 +221,7 @@ def assemble(
     clones = Clones(meta, orders, taker)
     child_worker = ChildWorker(staying, credential)
     workers = Workers(replicator, health, child_worker.start if settings.start_worker else None)
+    admission = Admission(meta, Needs(meta, orders), workers, AbandonPoolMove)
     notes = BackupNotes(replicator, settings.incarnation())
     sightings = Sightings(replicator, workers, lambda: notes.incarnation().copied_at_ms)
     security = Security(replicator, health, credential, staying, deliver)
@@ -263,6 +268,8 @@ def assemble(
         taker.chains.survey,
         taker.chains.shorten,
         *clones.all(),
+        *admission.all(),
+        *Flattenings(meta, orders, admission).all(),
         Schedules(replicator, taker, health.attention).run,
         policies.run,
         ImageCopies(meta, taker, ClientImageCopier(staying, credential)).run,
@@ -317,12 +324,12 @@ def assemble(
         SpaceCalls(*base, gateway),
         PolicyCalls(*base, policies, workers, sightings, notes),
         conditions,
-        PoolMoveCalls(*base, pool_moves, conditions.used_bytes),
+        PoolMoveCalls(*base, pool_moves, admission),
         SnapshotCalls(*base, taker, orders),
         RepairCalls(*base, taker),
         RepositoryCalls(*base),
         BackupCalls(*base, tasks, notes),
-        CloneCalls(*base, clones, shares, notes),
+        CloneCalls(*base, clones, shares, notes, admission),
         MirrorCalls(*base, sightings, taker, shares),
         MirrorStepCalls(*base, sightings, taker, health),
         ChunkserverCalls(

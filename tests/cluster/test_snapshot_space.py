@@ -107,25 +107,22 @@ def fill_pool(model):
     return offset
 
 
-def test_flatten_says_that_it_waits_for_space_and_fails_if_none_comes(model, monkeypatch):
-    monkeypatch.setattr("curve_py.client.clones.operations._CHECK_SECONDS", 0)
+def test_a_flattening_is_refused_until_it_fits_and_is_then_a_task(client, model):
     model.create("data", 8 * MIB)
     model.write("data", 0, 8 * MIB)
     model.snapshot("data@1")
     model.clone("data@1", "copy")
     fill_pool(model)
-    said = []
-    with monkeypatch.context() as impatient:
-        impatient.setattr("curve_py.client.clones.operations._SPACE_WAIT_SECONDS", 1)
-        with pytest.raises(NoSpaceError, match="cannot be flattened, because pool 'default'"):
-            model.volumes.flatten("copy", seconds=60, explain=said.append)
-    assert said == ["Pool 'default' is full. Waiting 1 s for space."]
-    assert model.volumes.get("copy").flattening
+    eventually(lambda: client.pools()[0].free_bytes < 4 * MIB)
+    with pytest.raises(NoSpaceError, match="flattening of 'copy'"):
+        model.volumes.flatten("copy")
+    assert not model.volumes.get("copy").flattening
 
-    flat = model.volumes.flatten(
-        "copy", explain=lambda _: model.volumes.delete("filler", skip_trash=True)
-    )
+    model.volumes.delete("filler", skip_trash=True)
+    flat = eventually(lambda: model.volumes.flatten("copy"), retry_on=NoSpaceError)
     assert not flat.source
+    task = [each for each in client.tasks().transfers if each.name == "copy"][-1]
+    assert (task.kind, task.state, task.done_bytes) == ("flatten", "done", 8 * MIB)
     model.verify()
 
 

@@ -323,10 +323,9 @@ def test_a_load_that_cannot_fit_leaves_room_for_other_volumes(site):
     site.client.create_pool("twice", replica_count=2, copyset_count=8, accept_risk=True)
     with pytest.raises(NoSpaceError, match="do not fit"):
         site.client.backups().restore("large@s", "new", site.url, pool="twice")
-    load_id = site.volumes.clone("large@s", "new", pool="twice").load_id
-    eventually(lambda: "leaves the rest" in site.task(load_id).error)
+    with pytest.raises(NoSpaceError, match="do not fit"):
+        site.volumes.clone("large@s", "new", pool="twice")
     site.model.write("db", 0, MIB)
-    site.volumes.delete("new", skip_trash=True)
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="it mounts a file system")

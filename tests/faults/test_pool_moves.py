@@ -231,18 +231,23 @@ def fill(stage, pool):
 
 @pytest.mark.long
 @pytest.mark.parametrize("step", ["copying", "frozen"])
-def test_a_target_that_fills_holds_up_the_move_and_not_the_volume(stage, step):
+def test_a_target_that_fills_ends_the_move_and_does_not_hold_up_the_volume(stage, step):
     with stage.volumes.open("db") as volume, Writing(volume) as writing:
         stage.move_until(step)
         fill(stage, "fast")
         stage.release()
         eventually(
             lambda: stage.client.transfers().get(stage.task_id),
-            holds=lambda task: "pool fast is nearly full" in task.error,
+            holds=lambda task: task.state == "cancelled" and "'db'" in task.error,
+            seconds=120,
         )
         writing.goes_on()
         assert stage.volumes.get("db").pool == "default"
         stage.volumes.delete("filler")
+        again = eventually(
+            lambda: stage.volumes.move("db", "fast", wait=False), retry_on=NoSpaceError
+        )
+        stage.task_id = again.move_id
         stage.wait_moved()
         writing.goes_on()
         writes = writing.stop()

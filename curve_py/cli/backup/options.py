@@ -80,7 +80,7 @@ def repository_url(given: str, directory: Path | None) -> str:
         check_running(ClusterDirectory(directory))
         with Cluster.connect(directory) as cluster:
             tasks = cluster.tasks().transfers
-            urls = sorted({each.url for each in tasks if each.kind not in ("load", "move")})
+            urls = sorted({each.url for each in tasks if each.kind in ("backup", "metadata")})
             urls = urls or [each.name for each in cluster.repositories().list()]
     if len(urls) != 1:
         raise InvalidError(

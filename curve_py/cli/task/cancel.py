@@ -18,10 +18,10 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """End an unfinished or failed backup or move.
+    """End an unfinished or failed backup, move or flattening.
 
     What a backup has stored stays as an incomplete backup, which can be resumed or deleted. A
-    volume stays in its old pool.
+    volume stays in its old pool. A clone stays a clone, and keeps what was copied.
     """
 
     def cancel(task_id: int) -> None:

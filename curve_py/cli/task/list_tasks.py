@@ -36,7 +36,7 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """List backups, loads and moves, and the scheduler's decisions with their reasons."""
+    """List backups, loads, moves and flattenings, and what the scheduler decided and why."""
     output = Output(json, wide)
     names = Names(ClusterDirectory(dir))
     with Cluster.connect(dir) as cluster:

@@ -16,7 +16,7 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Show one backup or load, with its progress or its error."""
+    """Show one task, with its progress or its error."""
     with Cluster.connect(dir) as cluster:
         task = cluster.transfers().get(task_id)
     show_record(Output(json), "task", asdict(task))

@@ -13,6 +13,7 @@ from curve_py.records.transfers import OnProgress
 from curve_py.sizes import format_size
 
 COLUMNS = ("#task", "kind", "of", "state", "#done", "#in all", "to or from")
+_WORDS = {"load": ("load", "from"), "move": ("move", "to"), "flatten": ("flattening", "from")}
 
 
 def transfer_row(task: TransferInfo) -> tuple[object, ...]:
@@ -23,8 +24,8 @@ def transfer_row(task: TransferInfo) -> tuple[object, ...]:
 
 
 def transfer_sentence(task: TransferInfo) -> str:
-    kind = task.kind if task.kind in ("load", "move") else "backup"
-    what = f"{kind} of {task.name} {'from' if kind == 'load' else 'to'}"
+    noun, preposition = _WORDS.get(task.kind, ("backup", "to"))
+    what = f"{noun} of {task.name} {preposition}"
     why = f"{task.error} {task.throttling}".strip()
     return f"task {task.task_id}, {what} {task.url}: {task.state}. {why}".rstrip(". ")
 

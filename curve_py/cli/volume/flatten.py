@@ -22,8 +22,8 @@ def run(
 ) -> None:
     """Copy into a clone the data that it shares with its source; it may be in use.
 
-    The command fails if the pool stays full for 30 s. The cluster goes on with the copy, also if
-    the command is interrupted. A volume that is still loading needs its source until the load is
+    The copy is a task, which is refused if it does not fit. The cluster goes on with it if the
+    command is interrupted. A volume that is still loading needs its source until the load is
     done, so the command waits for that too.
     """
     output = Output(json)
@@ -34,12 +34,17 @@ def run(
             wait_for(cluster, volume.load_id, output)
         if volume.flattening and wait:
             output.note(f"Copying the data of '{volume.source}'. Ctrl-C ends only the waiting.")
+        task = cluster.transfers().get(volume.flatten_id) if volume.flatten_id else None
+        if task and task.state == "cancelled" and wait:  # a second request would begin again
+            wait_for(cluster, task.task_id, output)
         if (volume.load_id or volume.flattening) and wait:
             volume = cluster.volumes().flatten(name, explain=output.note)
     if volume.load_id:
         state = command_text(
             "is still loading, and needs its source. See: curve task wait {}", volume.load_id
         )
+    elif volume.flatten_id:
+        state = command_text("is being flattened. See: curve task wait {}", volume.flatten_id)
     elif volume.flattening:
         state = command_text("is being flattened. See: curve volume show {}", name)
     else:

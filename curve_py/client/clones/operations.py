@@ -9,7 +9,7 @@ from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Operation, Pause, Rpc
 from curve_py.client.transfers import operations as transfer_operations
 from curve_py.command_text import command_text
-from curve_py.errors import CorruptError, CurveTimeoutError, InvalidError, NoSpaceError
+from curve_py.errors import CorruptError, CurveTimeoutError, ErrorKind, InvalidError, NoSpaceError
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.records.volumes import VolumeInfo, volume_info
@@ -41,6 +41,7 @@ class _Obstacles:
     def __init__(self, explain: Callable[[str], None] | None) -> None:
         self._explain = explain
         self._said: set[str] = set()
+        self._has_waited = False
         self._full_since: float | None = None
 
     def check(self, clone: VolumeInfo) -> Operation[None]:
@@ -56,7 +57,20 @@ class _Obstacles:
                     "flattening.",
                 )
             self._say(f"Waiting for a replica that has some sectors of '{each.name}'.")
-        if not (clone.flattening and (yield from _lacks_space(clone, status))):
+        if clone.flatten_id:  # the cluster ends a task that lacks space
+            task = yield from transfer_operations.get(clone.flatten_id)
+            if task.error_kind == ErrorKind.NO_SPACE and not self._has_waited:
+                self._has_waited = True
+                self._say(f"Task {task.task_id} waits. {task.error}")
+        elif clone.flattening:
+            yield from self._check_space(clone, status)
+
+    def _check_space(self, clone: VolumeInfo, status: meta_pb2.ClusterStatus) -> Operation[None]:
+        """Until the upgrade to 0.7.0 is complete, a flattening has no task. A leader of 0.7.0 then
+        refuses the repeated request if it has held the flattening back for long.
+        """
+        yield Rpc("FlattenVolume", pb.FlattenVolumeRequest(volume_id=clone.volume_id))
+        if not (yield from _lacks_space(clone, status)):
             self._full_since = None
         elif self._full_since is None:
             self._full_since = clock.monotonic()
@@ -86,7 +100,7 @@ def flatten(
 ) -> Operation[VolumeInfo]:
     """A volume also depends on a source until its load, or that of its ancestor, is done."""
     volume = volume_info((yield Rpc("FlattenVolume", pb.FlattenVolumeRequest(name=name))))
-    began = clock.monotonic()
+    began, task_id = clock.monotonic(), volume.flatten_id
 
     def check_time(_: object = None) -> None:
         if seconds is not None and clock.monotonic() - began >= seconds:
@@ -107,4 +121,7 @@ def flatten(
         yield Pause(clock.poll_pause(began))
         request = meta_pb2.GetVolumeRequest(volume_id=volume.volume_id)
         volume = volume_info((yield Rpc("GetVolume", request)))
+        task_id = volume.flatten_id or task_id
+    if wait and task_id:  # it raises if the task was cancelled
+        yield from transfer_operations.wait(task_id, None, transfer_operations.PATIENCE_SECONDS)
     return volume

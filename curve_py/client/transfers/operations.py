@@ -9,7 +9,14 @@ from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Blocking, Operation, Pause, Rpc
 from curve_py.command_text import command_text
-from curve_py.errors import ConflictError, CurveError, ErrorKind, InvalidError, error_of_kind
+from curve_py.errors import (
+    ConflictError,
+    CurveError,
+    ErrorKind,
+    InvalidError,
+    NoSpaceError,
+    error_of_kind,
+)
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.records.transfers import OnProgress, TransferInfo, transfer_info
@@ -57,8 +64,10 @@ def wait(
         if transfer.state == "done":
             return transfer
         if transfer.state == "cancelled":
-            message = f"Task {task_id}, the {transfer.kind} of '{transfer.name}', was cancelled."
-            raise ConflictError(f"{message} {transfer.error}".strip(), transfer.remedy)
+            noun = "flattening" if transfer.kind == "flatten" else transfer.kind
+            message = f"Task {task_id}, the {noun} of '{transfer.name}', was cancelled."
+            kind = NoSpaceError if transfer.error_kind == ErrorKind.NO_SPACE else ConflictError
+            raise kind(f"{message} {transfer.error}".strip(), transfer.remedy)
         if transfer.state == "failed":
             raise _error_of(transfer, "")
         if transfer.state != "waiting":

@@ -239,6 +239,7 @@ CODES: dict[str, tuple[Severity, str]] = {
     "policy_empty": (_WARN, "A policy has run, and selects none of the cluster's volumes."),
     "backup_failed": (_WARN, "A backup has failed, and was not retried, replaced or cancelled."),
     "backup_waiting": (_WARN, "A backup waits for its repository or for a worker."),
+    "flatten_waiting": (_WARN, "A clone's flattening waits for space or for lost sectors."),
     "move_failed": (_WARN, "A volume's move to another pool has failed. The volume is unharmed."),
     "move_waiting": (_WARN, "A volume's move to another pool waits, for example for space."),
     "backup_paused": (_WARN, "The key that ordered a schedule or a backup was revoked."),

@@ -83,6 +83,9 @@ def _trouble(transfer: pb.Transfer) -> Draft:
         code, give_up = "move", run("task cancel", task)
         how = "has failed" if has_failed else "waits"
         message = f"The move of volume '{transfer.name}' to {transfer.url} {how}."
+    elif transfer.kind == "flatten":
+        code, give_up = "flatten", run("task cancel", task)
+        message = f"The flattening of volume '{transfer.name}' waits."
     else:
         code, give_up = "backup", run("task cancel", task)
         name = "the metadata" if transfer.kind == "metadata" else f"'{transfer.name}'"

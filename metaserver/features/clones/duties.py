@@ -1,4 +1,4 @@
-"""The leader's part in clones, rollbacks and flattening: it carries them to the copysets.
+"""The leader's part in clones and rollbacks: it carries them to the copysets.
 
 The commands only record what is to happen, and duties send it, so a new leader finishes what an
 earlier one began. Invariant: the branch of a rollback is sent only after every earlier attachment
@@ -8,7 +8,6 @@ is fenced, so that no late write reaches the new layer (R12). Thread: the asynci
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import weakref
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
@@ -16,8 +15,7 @@ from dataclasses import replace
 from curve_py import clock
 from curve_py.errors import ConflictError, CurveTimeoutError, NoSpaceError, NotFoundError
 from curve_py.supervisor import wait_for
-from metaserver.domain.layer_ports import LayerItem, LayerStep
-from metaserver.domain.reach import reached_copysets
+from metaserver.domain.layer_ports import LayerStep
 from metaserver.domain.results import Postponed, Refusal
 from metaserver.domain.state import MetaState
 from metaserver.features.clones.commands.clones import (
@@ -28,22 +26,19 @@ from metaserver.features.clones.commands.clones import (
     is_current_base,
 )
 from metaserver.features.clones.commands.loads import LoadVolume
-from metaserver.features.snapshots.commands.flattening import ConfirmFlattened
 from metaserver.features.snapshots.commands.image_copies import is_needed, load_of
 from metaserver.features.snapshots.commands.snapshots import (
     BeginSnapshots,
     DiscardHidden,
     NewSnapshot,
 )
-from metaserver.features.snapshots.layer_orders import TRIES, LayerOrders, by_copyset
+from metaserver.features.snapshots.layer_orders import LayerOrders, by_copyset
 from metaserver.features.snapshots.taking import VolumeSnapshots
 from metaserver.features.volumes.records import Volume, moves_in, plain_id
 from metaserver.service.metaserver import STUCK_REMEDY, Metaserver, error_of
 from metaserver.service.passes import PASS_SECONDS, Pace, for_each, on_change, repeat
-from metaserver.service.unreadable import inherits_lost_sectors
 
 _BRANCHES_AT_ONCE = 32  # of each pool
-_FLATTENINGS_AT_ONCE = 4  # of each pool
 _DISCARDS_AT_ONCE = 32
 
 
@@ -64,7 +59,7 @@ class Clones:
         )
 
     def all(self) -> list[Callable[[], Awaitable[None]]]:
-        return [self.send_branches, self.flatten_volumes, self.discard_hidden]
+        return [self.send_branches, self.discard_hidden]
 
     @property
     def _state(self) -> MetaState:
@@ -174,34 +169,6 @@ class Clones:
         lost = bool(answers.refused)
         await self._replicator.submit(ConfirmBranched(volume_id, volume.branch.serial, lost))
         return True
-
-    async def flatten_volumes(self) -> None:
-        def wanted() -> list[int]:
-            return sorted(self._state.snapshots.flattening - self._state.snapshots.branching)
-
-        watches = self._replicator.watches
-        await for_each(watches, wanted, self._flatten, _FLATTENINGS_AT_ONCE, self._pool_of)
-
-    async def _flatten(self, volume_id: int) -> bool:
-        """A copyset's leader works only for some seconds after each order, so it is repeated."""
-        done: set[int] = set()
-        began = clock.monotonic()
-        while (volume := self._state.volumes.get(volume_id)) and volume.flattening:
-            reached = {c.copyset_id for c in reached_copysets(self._state, volume)}
-            if reached <= done:
-                await self._replicator.submit(ConfirmFlattened(volume_id))
-                return True
-            leaders = await self._orders.find_leaders(reached - done, TRIES)
-            if not leaders:
-                return False
-            items = {copyset_id: [LayerItem(copyset_id, volume.data_id)] for copyset_id in leaders}
-            with contextlib.suppress(NoSpaceError):  # it goes on when there is space again
-                done |= (await self._orders.send_once(leaders, LayerStep.FLATTEN, items)).applied
-            if not reached <= done:
-                await asyncio.sleep(clock.poll_pause(began))
-                if inherits_lost_sectors(self._state, self._meta.health, volume_id):
-                    return False  # it gives way to other flattenings until they are overwritten
-        return False
 
     async def discard_hidden(self) -> None:
         """Deletes the hidden snapshots that no further clone would use."""

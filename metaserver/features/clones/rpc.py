@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -15,6 +16,7 @@ from metaserver.adapters.sealing import seal
 from metaserver.api.conditions import names_repository, safe_remotes
 from metaserver.api.convert import any_content_of, check_reference, request_id_of, seconds_left
 from metaserver.api.rpc import PROVISIONERS, Calls, rpc, to
+from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.repositories import need_repository, resolved
 from metaserver.domain.touches import NEW_VOLUME_INSIDE, SNAPSHOT, VOLUME
 from metaserver.domain.volume_sizes import asked_size
@@ -25,8 +27,8 @@ from metaserver.features.clones.duties import Clones
 from metaserver.features.shares.duties import Shares
 from metaserver.features.snapshots.commands.flattening import FlattenVolume
 from metaserver.features.snapshots.rpc import check_named
+from metaserver.features.transfers.admission import Admission
 from metaserver.features.transfers.records import Content, Remote
-from metaserver.features.transfers.room import check_fits
 from metaserver.features.volumes.commands.labelling import check_first_labels
 from metaserver.features.volumes.records import facts_of
 from metaserver.features.volumes.rpc import create_volume_command
@@ -39,6 +41,7 @@ class CloneCalls(Calls):
     _clones: Clones
     _shares: Shares
     _backup_notes: BackupNotes
+    _admission: Admission
 
     @rpc(to(*PROVISIONERS, when=safe_remotes), CLONED)
     async def CloneVolume(self, request: pb.CloneVolumeRequest, context: Any) -> meta_pb2.Volume:
@@ -59,8 +62,21 @@ class CloneCalls(Calls):
             source = await self._meta.get_volume(request.source_name, request.source_id)
             size_bytes = asked_size(self._state, request, source.sector_bytes)
             command = replace(command, size_bytes=size_bytes)
-        clone = await self._clones.clone(command, seconds_left(context))
+        with await self._admit_clone(request):
+            clone = await self._clones.clone(command, seconds_left(context))
         return self._volume_message(clone)
+
+    async def _admit_clone(
+        self, request: pb.CloneVolumeRequest
+    ) -> contextlib.AbstractContextManager[None]:
+        """Only a clone in another pool is a copy. Raises NoSpaceError."""
+        state = self._state
+        source = state.find_volume(request.source_name, request.source_id)
+        pool = state.pool_of_name(request.pool_name)
+        is_copy = source and pool and pool.pool_id != source.pool_id
+        if source and pool and is_copy and not state.find_volume(request.name, 0):
+            return await self._admission.admit_clone(source, request.name, pool)
+        return contextlib.nullcontext()
 
     @rpc(PROVISIONERS, SNAPSHOT)
     async def RollbackVolume(
@@ -81,7 +97,17 @@ class CloneCalls(Calls):
     async def FlattenVolume(self, request: pb.FlattenVolumeRequest, _: Any) -> meta_pb2.Volume:
         check_reference(request.name, request.volume_id)
         request_id = request_id_of(request.header)
-        return await self._change_volume(FlattenVolume(request_id, request.name, request.volume_id))
+        state = await self._replicator.read_barrier()
+        at_ms = clock.now_ms() if state.log_version >= LOG_0_7 else 0
+        command = FlattenVolume(request_id, request.name, request.volume_id, at_ms)
+        clone = state.find_volume(request.name, request.volume_id)
+        if clone is None or not clone.source_id or request_id in state.remembered:
+            return await self._change_volume(command)
+        if clone.flattening:
+            self._admission.check_flattening(clone.volume_id)
+            return self._volume_message(clone)
+        with await self._admission.admit_flattening(clone):
+            return await self._change_volume(command)
 
     @rpc(to(*PROVISIONERS, when=safe_remotes), NEW_VOLUME_INSIDE)
     async def LoadVolume(
@@ -93,8 +119,6 @@ class CloneCalls(Calls):
         state, wanted = self._state, request.volume
         check_first_labels(wanted.name, wanted.labels, encrypted=True)  # as its source may be
         pool = state.pool_of_name(wanted.pool_name or own_pool() or DEFAULT_POOL)
-        if pool and request.data_bytes and not state.find_volume(wanted.name, 0):
-            check_fits(state, self._meta.health, pool, request.data_bytes)
         asked_bytes = wanted.sector_bytes or source.sector_bytes or SECTOR_BYTES
         remote = Remote(source.url, seal(self._credential, source.secrets), source.bytes_per_second)
         if names_repository(source):
@@ -113,8 +137,15 @@ class CloneCalls(Calls):
             remote,
             Content(source.format, source.version, source.size_bytes, source.local),
             request.share,
+            request.data_bytes if state.log_version >= LOG_0_7 else 0,
         )
         url = resolved(state, remote).url
-        with self._backup_notes.starting_restore(url, source.version, request.volume.name):
+        with contextlib.ExitStack() as stack:
+            if pool and not self._state.find_volume(wanted.name, 0):
+                admitted = self._admission.admit_load(wanted.name, pool, request.data_bytes)
+                stack.enter_context(admitted)
+            stack.enter_context(
+                self._backup_notes.starting_restore(url, source.version, wanted.name)
+            )
             volume = await self._clones.load(command, seconds_left(context))
         return self._volume_message(volume)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
@@ -22,8 +22,8 @@ from metaserver.features.pool_moves.commands import COPIED, MOVED, MoveVolume, R
 from metaserver.features.pool_moves.duties import PoolMoves
 from metaserver.features.pool_moves.protection import Comparison
 from metaserver.features.pools.records import Pool
+from metaserver.features.transfers.admission import Admission
 from metaserver.features.transfers.records import PoolMoveStep, Transfer
-from metaserver.features.transfers.room import check_fits
 from metaserver.features.volumes.records import Volume, facts_of
 
 _POLL_SECONDS = 1.0
@@ -32,7 +32,7 @@ _POLL_SECONDS = 1.0
 @dataclass
 class PoolMoveCalls(Calls):
     _moves: PoolMoves
-    _used_bytes: Callable[[int], Awaitable[int]]  # of a volume's id; 0: not known
+    _admission: Admission
 
     @rpc(PROVISIONERS, MOVED)
     async def MoveVolume(self, request: pb.MoveVolumeRequest, _: Any) -> meta_pb2.Volume:
@@ -45,12 +45,12 @@ class PoolMoveCalls(Calls):
         known = self._state.transfers.moves.get(volume.volume_id)
         risks, effects = self._judge(volume, pool, known, accept_risk=request.accept_risk)
         logged_risks = risks if self._state.log_version >= LOG_0_7 else ()
+        admitted: contextlib.AbstractContextManager[None] = contextlib.nullcontext()
         if known is None and pool and volume.is_plain:
             if pool.pool_id == volume.pool_id:
                 return self._volume_message(volume)
             self._moves.check_source_has_room(volume)
-            data_bytes = await self._used_bytes(volume.volume_id)
-            check_fits(self._state, self._meta.health, pool, data_bytes, volume.name)
+            admitted = await self._admission.admit_move(volume, pool)
         elif known and known.is_active and move_of(known).pool_name == request.pool_name:
             has_new_consent = not set(logged_risks) <= set(move_of(known).accepted_risks)
             if not has_new_consent:
@@ -60,7 +60,8 @@ class PoolMoveCalls(Calls):
         command = MoveVolume(
             request_id, at_ms, request.name, request.volume_id, pool_name, logged_risks
         )
-        return self._answer(await self._meta.change(command), risks, effects)
+        with admitted:
+            return self._answer(await self._meta.change(command), risks, effects)
 
     def _judge(
         self, volume: Volume, pool: Pool | None, known: Transfer | None, *, accept_risk: bool

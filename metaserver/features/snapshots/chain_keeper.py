@@ -16,6 +16,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from itertools import islice
 
+from curve_py import clock
 from curve_py.errors import NoSpaceError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
@@ -28,7 +29,7 @@ from metaserver.features.snapshots.chains import (
     chain_of,
     layers_max,
 )
-from metaserver.features.snapshots.commands.flattening import FlattenVolume
+from metaserver.features.snapshots.commands.flattening import flattening_of
 from metaserver.features.snapshots.commands.image_copies import stores_of
 from metaserver.features.volumes.records import Volume
 from metaserver.service.metaserver import Metaserver
@@ -93,7 +94,9 @@ class ChainKeeper:
         for clone in (each for each in clones if not each.flattening):
             about = {"clone": clone.name, "volume": volume.name}
             _log.info("a clone is flattened to shorten a chain", extra=about)
-            await self._replicator.submit(FlattenVolume(b"", "", clone.volume_id))
+            await self._replicator.submit(
+                flattening_of(self._state, clone.volume_id, clock.now_ms())
+            )
         return clones
 
     async def shorten(self) -> None:

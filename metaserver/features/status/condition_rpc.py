@@ -103,12 +103,6 @@ class ConditionCalls(Calls):
                 )
         return answer
 
-    async def used_bytes(self, volume_id: int) -> int:
-        """0 if no store has answered."""
-        request = pb.GetVolumeConditionsRequest(volume_ids=[volume_id])
-        answer = await self.GetVolumeConditions(request, None)
-        return sum(each.used_bytes for each in answer.volumes)
-
     async def _space(
         self, store_ids: set[bytes], volumes: list[Volume]
     ) -> Mapping[bytes, Mapping[int, int]]:

@@ -19,12 +19,12 @@ from metaserver.features.transfers.workers import Workers
 from metaserver.service.replicator import Replicator
 
 _STATES = ("queued", "running", "waiting", "failed")
-_KINDS = (TransferKind.BACKUP, TransferKind.LOAD, TransferKind.MOVE, TransferKind.METADATA)
+_KINDS = tuple(kind for kind in TransferKind if kind is not TransferKind.MIRROR)
 _TRANSFERS = MetricSpec(
     "curve_cluster_transfers",
     "gauge",
-    "Unfinished transfers, by kind (`backup`, `load`, `move`, `metadata`) and state (`queued`, "
-    "`running`, `waiting`, `failed`).",
+    "Unfinished transfers, by kind (`backup`, `load`, `move`, `flatten`, `metadata`) and state "
+    "(`queued`, `running`, `waiting`, `failed`).",
     ("kind", "state"),
 )
 _OVERDUE = MetricSpec(

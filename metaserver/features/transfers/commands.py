@@ -1,15 +1,17 @@
-"""The commands that take the results of workers, and that cancel and retry backups and loads."""
+"""The commands that take the results of workers, and that cancel, retry and abandon tasks."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
 from curve_py.command_text import command_text
-from curve_py.types import POLICY_MARK
+from curve_py.errors import ErrorKind
+from curve_py.types import ENCRYPTED_LABEL, POLICY_MARK
 from metaserver.domain import fates, schedules, transfers
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text
-from metaserver.domain.log_version import LOG_0_2, LOG_0_4, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_4, LOG_0_7, since
+from metaserver.domain.reach import remove_volume
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import TASK
@@ -146,6 +148,61 @@ def cancel_transfer(state: MetaState, command: CancelTransfer) -> TransferChange
     return TransferChanged(transfer.transfer_id)
 
 
+@since(LOG_0_7)
+@dataclass(frozen=True, slots=True)
+class AbandonTransfer(Command[Done]):
+    """Ends a flattening or a load that lacks space. A load ends only if it is disposable."""
+
+    at_ms: int
+    transfer_id: int
+    cause: str
+    remedy: str
+    request_id: bytes = b""
+
+
+@handles(
+    AbandonTransfer, TASK, fates.TASKS, lambda s, c: _task("task.fail", s, c.transfer_id, c.cause)
+)
+def abandon_transfer(state: MetaState, command: AbandonTransfer) -> Done:
+    transfer = state.transfers.open.get(command.transfer_id)
+    if transfer is None:
+        return Done(changed=False)
+    why = replace(
+        transfer.progress,
+        error=command.cause,
+        error_kind=ErrorKind.NO_SPACE.value,
+        remedy=command.remedy,
+    )
+    if transfer.kind is TransferKind.FLATTEN:
+        how = TransferState.CANCELLED
+    elif is_disposable(state, transfer):
+        how = TransferState.FAILED  # the leader cancels it once the deletion is applied (R17)
+        remove_volume(state, state.volumes[transfer.volume_id])
+    else:
+        return Done(changed=False)
+    transfers.end(state, replace(transfer, progress=why), how, command.at_ms)
+    return Done(changed=True)
+
+
+def is_disposable(state: MetaState, load: Transfer) -> bool:
+    """Whether deleting a loading volume loses nothing, because nobody has used it or built on it,
+    and because its source still has all of its data.
+    """
+    volume = state.volumes.get(load.volume_id)
+    if load.kind is not TransferKind.LOAD or volume is None or not volume.is_plain:
+        return False
+    if not load.is_active and load.progress.error_kind != ErrorKind.NO_SPACE:
+        return False  # its source may be gone
+    is_used = volume.was_active or volume.attachments or volume.publications or volume.mirror
+    is_served = volume.volume_id in state.shares or volume.volume_id in state.exports
+    has_owner = any(label != ENCRYPTED_LABEL for label in volume.labels)  # such as a claim
+    if is_used or is_served or has_owner or state.is_busy(volume.volume_id):
+        return False
+    readers = [layer.layer_id for layer in state.lineage.children(load.base_id)]
+    # A hidden snapshot goes with its load, and may have data that its volume has since overwritten.
+    return readers == [volume.volume_id] and load.snapshot_id not in state.snapshots.hidden
+
+
 @since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class RetryTransfer(Command[TransferChanged]):
@@ -173,7 +230,7 @@ def need_open(state: MetaState, transfer_id: int) -> Transfer:
     if transfer_id not in state.transfers.open:
         raise RefusedError(
             Reason.NOT_FOUND,
-            f"There is no unfinished backup, load or move with the id {transfer_id}.",
+            f"There is no unfinished task with the id {transfer_id}.",
             command_text("See how it has ended: curve task show {}", transfer_id)
             if transfer_id in state.transfers.ended
             else "See: curve task list",

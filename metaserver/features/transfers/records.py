@@ -1,4 +1,4 @@
-"""The records of backups, loads and moves, and the table that holds them."""
+"""The records of backups, loads, moves and flattenings, and the table that holds them."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ class TransferKind(StrEnum):
     METADATA = "metadata"
     MIRROR = "mirror"  # users see its mirror instead
     MOVE = "move"  # of a volume to another pool
+    FLATTEN = "flatten"  # since version 14 of the log; the leader runs it without a worker
 
 
 class TransferState(StrEnum):
@@ -75,7 +76,7 @@ class Progress:
     size_bytes: int = 0
     done_bytes: int = 0
     stored_bytes: int = 0
-    loaded_bytes: int = 0
+    loaded_bytes: int = 0  # of a flattening: what the clone held before it
     base: str = ""
     error: str = ""
     error_kind: str = ""
@@ -109,6 +110,7 @@ class PoolMove:
     accepted_risks: tuple[str, ...] = ()  # as the leader has worded them
 
 
+@since(LOG_0_7, "data_bytes")
 @dataclass(frozen=True, slots=True)
 class Transfer:
     transfer_id: int
@@ -128,6 +130,7 @@ class Transfer:
     ended_at_ms: int = 0
     verify: bool = False  # of a policy's backup
     move: PoolMove | None = None
+    data_bytes: int = 0  # of a load: what its source has without zeros; 0: not known
 
     @property
     def has_switched(self) -> bool:
@@ -186,6 +189,7 @@ class TransferTable:
         self.ended: dict[int, Transfer] = {}  # the last ones
         self.loads: dict[int, Transfer] = {}  # the open ones by their base; derived, like the rest
         self.moves: dict[int, Transfer] = {}  # the open ones by their volume
+        self.flattenings: dict[int, Transfer] = {}  # likewise
         self._of_volume: dict[int, set[int]] = {}
 
     def get(self, transfer_id: int) -> Transfer | None:
@@ -213,6 +217,8 @@ class TransferTable:
                 self.loads[transfer.base_id] = transfer
             if transfer.move:
                 self.moves[transfer.volume_id] = transfer
+            if transfer.kind is TransferKind.FLATTEN:
+                self.flattenings[transfer.volume_id] = transfer
             for volume_id in transfer.used_ids:
                 self._of_volume.setdefault(volume_id, set()).add(number)
             return
@@ -220,6 +226,8 @@ class TransferTable:
             self.loads.pop(transfer.base_id, None)
             if before.move:
                 del self.moves[before.volume_id]
+            if before.kind is TransferKind.FLATTEN:
+                del self.flattenings[before.volume_id]
         if transfer.kind is not TransferKind.MIRROR:
             self.ended[number] = transfer
         if len(self.ended) > ENDED_MAX:

@@ -104,7 +104,7 @@ class TransferCalls(Calls):
         transfer = self._state.transfers.get(transfer_id)
         if transfer is None:
             raise NotFoundError(
-                f"There is no backup, load or move with the id {transfer_id}.",
+                f"There is no task with the id {transfer_id}.",
                 "See: curve task list",
             )
         return transfer_message(self._workers, transfer)

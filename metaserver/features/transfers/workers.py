@@ -56,6 +56,15 @@ class Miss(NamedTuple):
     size_bytes: int
 
 
+class Turn(NamedTuple):
+    """What the admission has decided about some work (admission.py)."""
+
+    may_write: bool
+    waits_for: CurveError | None = None
+    progress: Progress | None = None  # of a flattening, like the next
+    is_running: bool = False
+
+
 @dataclass(slots=True)
 class Worker:
     name: str
@@ -108,6 +117,7 @@ class Workers:
         self._polls = Waiters()
         self._rooms: dict[int, int] = {}  # by load
         self._rooms_due = 0.0
+        self.turns: dict[int, Turn] = {}  # by transfer; the admission sets them
 
     @property
     def _state(self) -> MetaState:
@@ -116,11 +126,26 @@ class Workers:
     def view(self, transfer: Transfer) -> tuple[str, str, Progress]:
         """The state that users see, the worker, and the newest progress."""
         state, worker, progress = self._view(transfer)
+        turn = self.turns.get(transfer.transfer_id)
+        if transfer.is_active and turn and (why := turn.waits_for):
+            state = "waiting"
+            progress = replace(
+                progress, error=why.message, error_kind=why.kind.value, remedy=why.remedy
+            )
         return state, worker, with_renewal(self._state, transfer, progress)
+
+    def reported(self, transfer: Transfer) -> Progress:
+        """The newest progress that a worker has reported."""
+        run = self._runs.get(transfer.transfer_id)
+        return run.progress if run and run.number == transfer.run else transfer.progress
 
     def _view(self, transfer: Transfer) -> tuple[str, str, Progress]:
         if not transfer.is_active:
             return transfer.state, "", transfer.progress
+        if transfer.kind is TransferKind.FLATTEN:
+            turn = self.turns.get(transfer.transfer_id, Turn(may_write=False))
+            progress = turn.progress if turn.progress and turn.progress.size_bytes else None
+            return "running" if turn.is_running else "queued", "", progress or transfer.progress
         run = self._run_of(transfer)
         if run.worker:
             return "waiting" if run.progress.error else "running", run.worker, run.progress
@@ -142,7 +167,7 @@ class Workers:
     def _follow(self, changes: Changes) -> None:
         for number in changes.transfers:
             transfer = self._state.transfers.open.get(number)
-            if transfer and transfer.is_active:
+            if transfer and _needs_worker(transfer):
                 self._run_of(transfer)
             else:
                 self._drop(number)
@@ -209,8 +234,11 @@ class Workers:
         return orders
 
     def rooms(self, transfer_ids: Iterable[int]) -> dict[int, int]:
-        """For those that write into pools, their equal shares of the room there."""
+        """For those that write into pools, their equal shares of the room there, or 0 for those
+        that the admission holds back.
+        """
         state, ids = self._state, set(transfer_ids)
+        held = {number for number, turn in self.turns.items() if not turn.may_write}
         if clock.monotonic() >= self._rooms_due:
             loads: dict[int, list[int]] = {}
             for load in (each for each in state.transfers.loads.values() if each.is_active):
@@ -232,10 +260,11 @@ class Workers:
             for pool_id in loads.keys() | idle.keys():
                 if (room := room_bytes(state, self._health, state.pools[pool_id])) is not None:
                     own = loads.get(pool_id, [])
-                    share = room // max(1, len(own))
+                    share = room // max(1, len(set(own) - held))
                     for number in (*own, *idle.get(pool_id, ())):
                         self._rooms[number] = min(share, self._rooms.get(number, share))
-        return {number: self._rooms[number] for number in ids & self._rooms.keys()}
+        rooms = {number: self._rooms[number] for number in ids & self._rooms.keys()}
+        return rooms | dict.fromkeys(ids & held, 0)
 
     async def fail(self, transfer: Transfer, error: CurveError) -> None:
         """Ends a run that cannot be handed to its worker."""
@@ -249,7 +278,7 @@ class Workers:
     async def _take(self, worker: Worker, report: Report) -> bool:
         """Whether the worker is to go on with the transfer."""
         transfer = self._state.transfers.open.get(report.transfer_id)
-        if transfer is None or not transfer.is_active or transfer.run != report.run:
+        if transfer is None or not _needs_worker(transfer) or transfer.run != report.run:
             return False
         run = self._run_of(transfer)
         if run.worker not in ("", worker.name):
@@ -362,7 +391,7 @@ class Workers:
         self._queues.clear()
         self._held.clear()
         for transfer in self._state.transfers.open.values():
-            if transfer.is_active:
+            if _needs_worker(transfer):
                 self._run_of(transfer).is_inherited = True
         self._elected_at, self._first_own_id = clock.monotonic(), max(self._runs, default=0) + 1
         unread: dict[int, set[int]] = {}
@@ -411,6 +440,10 @@ class Workers:
                     await self._replicator.submit(
                         CancelTransfer(b"", clock.now_ms(), load.transfer_id, readers_fenced=True)
                     )
+
+
+def _needs_worker(transfer: Transfer) -> bool:
+    return transfer.is_active and transfer.kind is not TransferKind.FLATTEN
 
 
 def _with_error(progress: Progress, message: str, remedy: str) -> Progress:

@@ -33,11 +33,16 @@ class Chunkservers:
         self.refused: set[int] = set()  # volumes for whose fences there is no room
         self.fence_seconds = 0.0  # until one is applied
         self.peers_versions: dict[bytes, int] = {}  # of the last tables
+        self.held: dict[int, int] = {}  # by data id, the bytes on each store
 
     async def _reach(self, store: bytes) -> None:
         await asyncio.sleep(0)
         if store in self.slow:
             await self.slow[store].wait()
+
+    async def volumes_bytes(self, address: str, store: bytes, ids: list[int]) -> list[int]:
+        await self._reach(store)
+        return [self.held.get(each, 0) for each in ids]
 
     async def set_peers(self, address: str, store: bytes, version: int, peers: Any) -> None:
         await asyncio.sleep(0)

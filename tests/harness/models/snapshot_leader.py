@@ -7,10 +7,12 @@ from types import SimpleNamespace
 
 from harness.models.duties import Chunkservers, Leader
 from harness.wait import eventually_async
-from metaserver.domain.layer_ports import NO_HOLD
+from metaserver.domain.layer_ports import NO_HOLD, LayerStep
 from metaserver.domain.ports import CopysetOutcome
 from metaserver.features.clones.commands.clones import CloneVolume
 from metaserver.features.clones.duties import Clones
+from metaserver.features.clones.flattening import Flattenings
+from metaserver.features.pool_moves.commands import AbandonPoolMove
 from metaserver.features.snapshots import copying as image_copies
 from metaserver.features.snapshots import scheduling as schedules
 from metaserver.features.snapshots.commands.snapshots import (
@@ -19,6 +21,9 @@ from metaserver.features.snapshots.commands.snapshots import (
 )
 from metaserver.features.snapshots.layer_orders import LayerOrders
 from metaserver.features.snapshots.taking import VolumeSnapshots
+from metaserver.features.transfers.admission import Admission
+from metaserver.features.transfers.needs import Needs
+from metaserver.features.transfers.workers import Workers
 from metaserver.service.metaserver import Metaserver
 
 
@@ -29,10 +34,14 @@ class Layers:
         self._chunkservers = chunkservers
         self.orders = []  # step, items, hold
         self.failures = []  # steps whose next order fails in one copyset
+        self.is_slow = False  # no flattening ends
+        self.covered = {}  # by snapshot, the bytes that its child covers in each copyset
 
     async def change_layers(self, store, step, items, hold=NO_HOLD):
         self.orders.append((step, items, hold))
         ids = tuple({item.copyset_id for item in items})
+        if self.is_slow and step is LayerStep.FLATTEN:
+            return CopysetOutcome((), (), working=ids)
         if self.failures[:1] == [step]:
             del self.failures[0]
             return CopysetOutcome(ids[1:], (), refused=ids[:1])
@@ -42,7 +51,7 @@ class Layers:
         led = {
             item.copyset_id for item in items if item.copyset_id >> 32 not in self._chunkservers.ill
         }
-        return CopysetOutcome(tuple(led), ()), [0] * len(items)
+        return CopysetOutcome(tuple(led), ()), [self.covered.get(i.snapshot_id, 0) for i in items]
 
     def steps(self):
         return [step for step, _, _ in self.orders]
@@ -67,7 +76,12 @@ class SnapshotLeader(Leader):
         orders = LayerOrders(self.replicator, self.layers, self.health)
         self.taker = VolumeSnapshots(self.meta, orders)
         self.clones = Clones(self.meta, orders, self.taker)
+        self.workers = Workers(self.replicator, self.health, None)
+        self.needs = Needs(self.meta, orders)
+        self.admission = Admission(self.meta, self.needs, self.workers, AbandonPoolMove)
         self.replicator.duties += [
+            *self.admission.all(),
+            *Flattenings(self.meta, orders, self.admission).all(),
             self.taker.abort_abandoned,
             self.taker.chains.survey,
             self.taker.chains.shorten,

@@ -29,9 +29,10 @@ const cancel = ({ task_id, kind, name, url }) => ({
   needs: "cancel_task",
   title: `Cancel task ${task_id}`,
   explanation:
-    kind === "move"
-      ? `${name} stays in its pool with all its data, and the copy in ${url} is deleted. If the VolumeAttributesClass of a claim names that pool, Kubernetes starts the move again.`
-      : "What it has stored stays as an incomplete backup, which can be resumed.",
+    {
+      move: `${name} stays in its pool with all its data, and the copy in ${url} is deleted. If the VolumeAttributesClass of a claim names that pool, Kubernetes starts the move again.`,
+      flatten: `${name} stays a clone of ${url} with all its data. What was copied keeps its space.`,
+    }[String(kind)] ?? "What it has stored stays as an incomplete backup, which can be resumed.",
   verb: "Cancel the task",
   async submit() {
     await api.cancelTask(task_id);
@@ -44,7 +45,7 @@ export function buttons(task) {
   const of = `task ${task.task_id}`;
   if (["done", "cancelled"].includes(task.state)) return null;
   return html`
-    ${task.error && html`<${Action} of=${of} form=${retry(task)}>Retry<//>`}
+    ${task.error && task.kind !== "flatten" && html`<${Action} of=${of} form=${retry(task)}>Retry<//>`}
     ${task.kind !== "load" && html`<${Action} of=${of} form=${cancel(task)}>Cancel<//>`}`;
 }
 

@@ -65,7 +65,7 @@ def orders(state: MetaState, wanted: Callable[[Remote | Target], bool]) -> Itera
             continue
         if task.kind is TransferKind.MIRROR:
             yield BackupOrder(task, task.remote, 0, task.name, task.started_at_ms)
-        elif task.kind not in (TransferKind.LOAD, TransferKind.MOVE):
+        elif task.kind not in (TransferKind.LOAD, TransferKind.MOVE, TransferKind.FLATTEN):
             snapshot = state.volumes.get(task.snapshot_id)
             name = snapshot.name.partition("@")[0] if snapshot else ""
             yield BackupOrder(task, task.remote, task.volume_id, name, task.started_at_ms)

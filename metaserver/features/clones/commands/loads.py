@@ -34,6 +34,7 @@ LOADS_MAX = 256  # at once; each has threads and connections in a worker
 _FORMATS = ("raw", "qcow2", "backup")
 
 
+@since(LOG_0_7, "data_bytes")
 @since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class LoadVolume(Command[Volume]):
@@ -42,6 +43,7 @@ class LoadVolume(Command[Volume]):
     remote: Remote
     content: Content
     share: bool = False
+    data_bytes: int = 0  # as in Transfer
 
 
 def _source(command: LoadVolume) -> str:
@@ -67,7 +69,8 @@ def load_volume(state: MetaState, command: LoadVolume) -> Volume:
             return volume
     share = Share(0, port=0) if command.share else None
     origin = _origin(state, command)
-    return begin_load(state, command.volume, command.remote, command.content, share, origin)
+    wanted, remote, content = command.volume, command.remote, command.content
+    return begin_load(state, wanted, remote, content, share, origin, data_bytes=command.data_bytes)
 
 
 def _renewed(state: MetaState, volume: Volume, known: Remote, command: LoadVolume) -> Remote | None:
@@ -106,6 +109,7 @@ def begin_load(
     share: Share | None,
     origin: Origin | None,
     snapshot_id: int = 0,
+    data_bytes: int = 0,
 ) -> Volume:
     size_bytes = fitting_size(state, content.size_bytes, wanted.sector_bytes)
     if 0 < wanted.size_bytes < size_bytes:
@@ -143,6 +147,7 @@ def begin_load(
             snapshot_id=snapshot_id,
             base_id=base_id,
             content=content,
+            data_bytes=data_bytes,
         )
     )
     return volume

@@ -21,6 +21,7 @@ from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME
 from metaserver.features.shares.records import ShareStep
 from metaserver.features.snapshots.records import COPY_HOLDER
+from metaserver.features.transfers.records import TransferKind
 from metaserver.features.volumes.records import Volume, freeing
 
 # The CSI driver sets these labels on the volumes and snapshots that it later looks up by name.
@@ -76,6 +77,8 @@ def put_renamed(state: MetaState, volume: Volume, name: str) -> Volume:
     """Stores the volume under this name, and updates its snapshots and the clones of both."""
     names = _new_names(state, volume, name)
     state.put_volume(replace(volume, name=name))
+    if task := state.transfers.flattenings.get(volume.volume_id):
+        state.put_transfer(replace(task, name=name))
     for volume_id, new_name in names.items():
         record = state.volumes[volume_id]
         state.put_volume(replace(record, name=new_name, version=state.next_version()))
@@ -95,6 +98,8 @@ def _new_names(state: MetaState, volume: Volume, name: str) -> dict[int, str]:
 def _check_unused(state: MetaState, record: Volume) -> None:
     state.check_not_exported(record)
     for transfer in state.transfers.of(record.volume_id):
+        if transfer.kind is TransferKind.FLATTEN:
+            continue
         remedy = "Wait for that task, or end it. See: curve task list"
         _refuse(record, f"in use by {transfer.holder}", remedy)
     if record.snapshot and _CSI_BACKUP_LABEL in dict(record.labels):

@@ -205,6 +205,7 @@ def _no_fault_sets_it_up(truth: Truth, finding: Finding) -> bool:
     *("policy_uncovered", "policy_failing", "policy_late", "policy_verify_failed"),
     *("policy_paused", "policy_empty", "backup_failed", "backup_waiting", "backup_paused"),
     *("backup_owner_unknown", "backup_damaged", "backup_overdue", "move_failed", "move_waiting"),
+    "flatten_waiting",
     *("mirror_split", "mirror_stopped", "mirror_failing", "mirror_unknown", "mirror_incomplete"),
     *("mirror_backups_missing", "mirror_lagging", "node_replacement_waits", "node_unfit"),
     *("data_on_managed_nodes", "declaration_not_applied", "mount_broken"),
