@@ -101,6 +101,7 @@ class Admission:
         self._abandon_move = abandon_move
         self._figures: dict[int, _Figures] = {}  # by key
         self._requests: list[_Request] = []  # that are admitted, and whose call has not returned
+        self._elected_at = math.inf
         self.flattening_ids: set[int] = set()  # the clones at which the copysets work now
 
     def all(self) -> list[Callable[[], Awaitable[None]]]:
@@ -269,6 +270,7 @@ class Admission:
             return on_change(unfinished=bool(self._figures), pause_seconds=self._pause_seconds())
 
         self._figures.clear()
+        self._elected_at = clock.monotonic()
         try:
             await repeat(one_pass, self._replicator.watches.everything())
         finally:
@@ -323,8 +325,10 @@ class Admission:
         assert work.volume is not None
         clone_id, total_bytes = work.volume.volume_id, figures.total_bytes or 0
         has_figures = is_known and figures.is_final
-        may_write = shortage is None and not self._state.load_of(clone_id)
-        may_write &= has_figures or clock.monotonic() > figures.seen_at + _BLIND_SECONDS
+        waits_since = figures.seen_at if is_known else self._elected_at
+        load = self._state.load_of(clone_id)
+        may_write = shortage is None and load is None
+        may_write &= has_figures or clock.monotonic() > waits_since + _BLIND_SECONDS
         obstacle: CurveError | None = waits_for
         if not obstacle and inherits_lost_sectors(self._state, self._meta.health, clone_id):
             obstacle = CorruptError(
@@ -333,6 +337,10 @@ class Admission:
             )
         done_bytes = min(total_bytes, figures.written_bytes)
         progress = Progress(total_bytes, done_bytes, loaded_bytes=figures.before_bytes)
+        if load:
+            progress = replace(
+                progress, error=f"Task {load.transfer_id} must load its source first."
+            )
         return Turn(may_write, obstacle, progress, clone_id in self.flattening_ids)
 
     def _to_end(

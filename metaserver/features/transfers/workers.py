@@ -144,8 +144,10 @@ class Workers:
             return transfer.state, "", transfer.progress
         if transfer.kind is TransferKind.FLATTEN:
             turn = self.turns.get(transfer.transfer_id, Turn(may_write=False))
-            progress = turn.progress if turn.progress and turn.progress.size_bytes else None
-            return "running" if turn.is_running else "queued", "", progress or transfer.progress
+            progress = turn.progress or transfer.progress
+            if not progress.size_bytes:  # a new leader has yet to measure it
+                progress = replace(transfer.progress, error=progress.error)
+            return "running" if turn.is_running else "queued", "", progress
         run = self._run_of(transfer)
         if run.worker:
             return "waiting" if run.progress.error else "running", run.worker, run.progress
