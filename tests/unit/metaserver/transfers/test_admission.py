@@ -17,12 +17,14 @@ from metaserver.domain.layer_ports import LayerStep
 from metaserver.domain.log_version import LOG_0_6, LOG_0_7
 from metaserver.features.clones.commands.clones import CloneVolume
 from metaserver.features.clones.commands.loads import LoadVolume
+from metaserver.features.mirrors.records import Mirror, MirrorRole, Round
 from metaserver.features.pool_moves.commands import MoveVolume
 from metaserver.features.snapshots.commands.flattening import flattening_of
 from metaserver.features.snapshots.commands.snapshots import DeleteSnapshot
+from metaserver.features.snapshots.records import Schedule
 from metaserver.features.transfers.admission import PATIENCE_SECONDS
 from metaserver.features.transfers.commands import AbandonTransfer, CancelTransfer
-from metaserver.features.transfers.records import Content, Remote
+from metaserver.features.transfers.records import Content, Progress, Remote, Transfer, TransferKind
 from metaserver.features.transfers.room import LOAD_FILL_PERCENT_MAX
 from metaserver.features.volumes.commands.lifecycle import CreateVolume, DeleteVolume
 from metaserver.features.volumes.commands.renaming import RenameVolume
@@ -266,6 +268,24 @@ async def test_the_only_copy_of_a_volumes_earlier_content_is_not_given_up(site):
     site.set_free(0)
     await asyncio.sleep(2 * PATIENCE_SECONDS)
     assert site.view(task_id)[0] == "waiting"
+
+
+@pytest.mark.parametrize("has_round", [False, True])
+async def test_a_standby_waits_before_a_first_round_that_cannot_fit_and_never_ends(site, has_round):
+    number, first, progress = site.state.next_version(), Round("000001-0", 1), Progress(400 * MIB)
+    role, rounds = MirrorRole.STANDBY, (first,) if has_round else ()
+    site.state.mirrors["m"] = Mirror(
+        "m", "id", "b", number, role, Schedule("m", 60, 1), "q", 1, 1, rounds=rounds, current=first
+    )
+    site.state.put_transfer(
+        Transfer(number, TransferKind.MIRROR, "m", Remote(""), 1, progress=progress)
+    )
+    await asyncio.sleep(2 * PATIENCE_SECONDS)
+    assert site.may_write(number) == has_round
+    assert site.state.transfers.open[number].is_active
+    site.set_free(400)
+    await asyncio.sleep(2)
+    assert site.may_write(number)
 
 
 # --- Flattening ---------------------------------------------------------------------------------
