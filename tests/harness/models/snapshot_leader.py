@@ -76,9 +76,9 @@ class SnapshotLeader(Leader):
         orders = LayerOrders(self.replicator, self.layers, self.health)
         self.taker = VolumeSnapshots(self.meta, orders)
         self.clones = Clones(self.meta, orders, self.taker)
-        self.workers = Workers(self.replicator, self.health, None)
+        self.tasks = Workers(self.replicator, self.health, None)
         self.needs = Needs(self.meta, orders)
-        self.admission = Admission(self.meta, self.needs, self.workers, AbandonPoolMove)
+        self.admission = Admission(self.meta, self.needs, self.tasks, AbandonPoolMove)
         self.replicator.duties += [
             *self.admission.all(),
             *Flattenings(self.meta, orders, self.admission).all(),

@@ -62,11 +62,11 @@ class Site(SnapshotLeader):
         self.chunkservers.held[task.move.target_id if task.move else task.base_id] = mib * MIB
 
     def view(self, task_id):
-        state, _, progress = self.workers.view(self.state.transfers.get(task_id))
+        state, _, progress = self.tasks.view(self.state.transfers.get(task_id))
         return state, progress
 
     def may_write(self, task_id):
-        return self.workers.rooms([task_id]).get(task_id) != 0
+        return self.tasks.rooms([task_id]).get(task_id) != 0
 
     async def filled(self, name, mib):
         await self.volume(name, "p")
