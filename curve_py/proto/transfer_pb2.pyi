@@ -84,7 +84,7 @@ class LoadSource(_message.Message):
     def __init__(self, url: _Optional[str] = ..., format: _Optional[str] = ..., version: _Optional[str] = ..., size_bytes: _Optional[int] = ..., local: _Optional[bool] = ..., secrets: _Optional[_Union[TransferSecrets, _Mapping]] = ..., bytes_per_second: _Optional[int] = ..., sector_bytes: _Optional[int] = ...) -> None: ...
 
 class Transfer(_message.Message):
-    __slots__ = ("id", "kind", "state", "name", "volume_id", "url", "schedule", "started_at_ms", "ended_at_ms", "size_bytes", "done_bytes", "stored_bytes", "worker", "error", "error_kind", "remedy", "base", "restores", "imports")
+    __slots__ = ("id", "kind", "state", "name", "volume_id", "url", "schedule", "started_at_ms", "ended_at_ms", "size_bytes", "done_bytes", "stored_bytes", "worker", "error", "error_kind", "remedy", "base", "restores", "imports", "throttling")
     ID_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
@@ -104,6 +104,7 @@ class Transfer(_message.Message):
     BASE_FIELD_NUMBER: _ClassVar[int]
     RESTORES_FIELD_NUMBER: _ClassVar[int]
     IMPORTS_FIELD_NUMBER: _ClassVar[int]
+    THROTTLING_FIELD_NUMBER: _ClassVar[int]
     id: int
     kind: str
     state: str
@@ -123,7 +124,8 @@ class Transfer(_message.Message):
     base: str
     restores: str
     imports: str
-    def __init__(self, id: _Optional[int] = ..., kind: _Optional[str] = ..., state: _Optional[str] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., url: _Optional[str] = ..., schedule: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., ended_at_ms: _Optional[int] = ..., size_bytes: _Optional[int] = ..., done_bytes: _Optional[int] = ..., stored_bytes: _Optional[int] = ..., worker: _Optional[str] = ..., error: _Optional[str] = ..., error_kind: _Optional[str] = ..., remedy: _Optional[str] = ..., base: _Optional[str] = ..., restores: _Optional[str] = ..., imports: _Optional[str] = ...) -> None: ...
+    throttling: str
+    def __init__(self, id: _Optional[int] = ..., kind: _Optional[str] = ..., state: _Optional[str] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., url: _Optional[str] = ..., schedule: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., ended_at_ms: _Optional[int] = ..., size_bytes: _Optional[int] = ..., done_bytes: _Optional[int] = ..., stored_bytes: _Optional[int] = ..., worker: _Optional[str] = ..., error: _Optional[str] = ..., error_kind: _Optional[str] = ..., remedy: _Optional[str] = ..., base: _Optional[str] = ..., restores: _Optional[str] = ..., imports: _Optional[str] = ..., throttling: _Optional[str] = ...) -> None: ...
 
 class CreateBackupRequest(_message.Message):
     __slots__ = ("header", "name", "snapshot_id", "target", "full")
@@ -308,7 +310,7 @@ class GetBackupNotesRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., backups_of: _Optional[str] = ...) -> None: ...
 
 class UpdateBackupNotesRequest(_message.Message):
-    __slots__ = ("header", "url", "damaged", "intact", "deleting", "spared", "deleted", "deleted_name", "remaining")
+    __slots__ = ("header", "url", "damaged", "intact", "deleting", "spared", "deleted", "deleted_name", "remaining", "reading")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     URL_FIELD_NUMBER: _ClassVar[int]
     DAMAGED_FIELD_NUMBER: _ClassVar[int]
@@ -318,6 +320,7 @@ class UpdateBackupNotesRequest(_message.Message):
     DELETED_FIELD_NUMBER: _ClassVar[int]
     DELETED_NAME_FIELD_NUMBER: _ClassVar[int]
     REMAINING_FIELD_NUMBER: _ClassVar[int]
+    READING_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     url: str
     damaged: _containers.RepeatedCompositeFieldContainer[DamagedBackup]
@@ -327,7 +330,8 @@ class UpdateBackupNotesRequest(_message.Message):
     deleted: _containers.RepeatedScalarFieldContainer[str]
     deleted_name: str
     remaining: _containers.RepeatedCompositeFieldContainer[RemainingBackup]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., url: _Optional[str] = ..., damaged: _Optional[_Iterable[_Union[DamagedBackup, _Mapping]]] = ..., intact: _Optional[_Iterable[str]] = ..., deleting: _Optional[_Iterable[str]] = ..., spared: _Optional[_Iterable[str]] = ..., deleted: _Optional[_Iterable[str]] = ..., deleted_name: _Optional[str] = ..., remaining: _Optional[_Iterable[_Union[RemainingBackup, _Mapping]]] = ...) -> None: ...
+    reading: BackupRestore
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., url: _Optional[str] = ..., damaged: _Optional[_Iterable[_Union[DamagedBackup, _Mapping]]] = ..., intact: _Optional[_Iterable[str]] = ..., deleting: _Optional[_Iterable[str]] = ..., spared: _Optional[_Iterable[str]] = ..., deleted: _Optional[_Iterable[str]] = ..., deleted_name: _Optional[str] = ..., remaining: _Optional[_Iterable[_Union[RemainingBackup, _Mapping]]] = ..., reading: _Optional[_Union[BackupRestore, _Mapping]] = ...) -> None: ...
 
 class RemainingBackup(_message.Message):
     __slots__ = ("backup", "taken_at_ms", "volume_uuid", "copied_at_ms")
@@ -460,7 +464,7 @@ class WorkerHeartbeatRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., worker: _Optional[str] = ..., reports: _Optional[_Iterable[_Union[TransferReport, _Mapping]]] = ..., backups_max: _Optional[int] = ..., local_transfer_id: _Optional[int] = ..., leaving: _Optional[bool] = ..., moves_max: _Optional[int] = ...) -> None: ...
 
 class StepMoveRequest(_message.Message):
-    __slots__ = ("header", "transfer_id", "attachment_id", "snapshot_id", "offset_bytes", "copied_bytes", "busy_ms")
+    __slots__ = ("header", "transfer_id", "attachment_id", "snapshot_id", "offset_bytes", "copied_bytes", "busy_ms", "size_bytes")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     TRANSFER_ID_FIELD_NUMBER: _ClassVar[int]
     ATTACHMENT_ID_FIELD_NUMBER: _ClassVar[int]
@@ -468,6 +472,7 @@ class StepMoveRequest(_message.Message):
     OFFSET_BYTES_FIELD_NUMBER: _ClassVar[int]
     COPIED_BYTES_FIELD_NUMBER: _ClassVar[int]
     BUSY_MS_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     transfer_id: int
     attachment_id: int
@@ -475,10 +480,25 @@ class StepMoveRequest(_message.Message):
     offset_bytes: int
     copied_bytes: int
     busy_ms: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., transfer_id: _Optional[int] = ..., attachment_id: _Optional[int] = ..., snapshot_id: _Optional[int] = ..., offset_bytes: _Optional[int] = ..., copied_bytes: _Optional[int] = ..., busy_ms: _Optional[int] = ...) -> None: ...
+    size_bytes: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., transfer_id: _Optional[int] = ..., attachment_id: _Optional[int] = ..., snapshot_id: _Optional[int] = ..., offset_bytes: _Optional[int] = ..., copied_bytes: _Optional[int] = ..., busy_ms: _Optional[int] = ..., size_bytes: _Optional[int] = ...) -> None: ...
+
+class LaterCopy(_message.Message):
+    __slots__ = ("snapshot_name", "snapshot_id", "base_id", "base_size_bytes", "is_head")
+    SNAPSHOT_NAME_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
+    BASE_ID_FIELD_NUMBER: _ClassVar[int]
+    BASE_SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    IS_HEAD_FIELD_NUMBER: _ClassVar[int]
+    snapshot_name: str
+    snapshot_id: int
+    base_id: int
+    base_size_bytes: int
+    is_head: bool
+    def __init__(self, snapshot_name: _Optional[str] = ..., snapshot_id: _Optional[int] = ..., base_id: _Optional[int] = ..., base_size_bytes: _Optional[int] = ..., is_head: _Optional[bool] = ...) -> None: ...
 
 class MoveWork(_message.Message):
-    __slots__ = ("target_name", "snapshot_name", "snapshot_id", "base_id", "base_size_bytes", "offset_bytes", "copied_bytes", "load", "is_last", "error", "error_kind", "remedy", "is_round")
+    __slots__ = ("target_name", "snapshot_name", "snapshot_id", "base_id", "base_size_bytes", "offset_bytes", "copied_bytes", "load", "is_last", "error", "error_kind", "remedy", "is_round", "is_flat", "later")
     TARGET_NAME_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_NAME_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
@@ -492,6 +512,8 @@ class MoveWork(_message.Message):
     ERROR_KIND_FIELD_NUMBER: _ClassVar[int]
     REMEDY_FIELD_NUMBER: _ClassVar[int]
     IS_ROUND_FIELD_NUMBER: _ClassVar[int]
+    IS_FLAT_FIELD_NUMBER: _ClassVar[int]
+    LATER_FIELD_NUMBER: _ClassVar[int]
     target_name: str
     snapshot_name: str
     snapshot_id: int
@@ -505,7 +527,9 @@ class MoveWork(_message.Message):
     error_kind: str
     remedy: str
     is_round: bool
-    def __init__(self, target_name: _Optional[str] = ..., snapshot_name: _Optional[str] = ..., snapshot_id: _Optional[int] = ..., base_id: _Optional[int] = ..., base_size_bytes: _Optional[int] = ..., offset_bytes: _Optional[int] = ..., copied_bytes: _Optional[int] = ..., load: _Optional[float] = ..., is_last: _Optional[bool] = ..., error: _Optional[str] = ..., error_kind: _Optional[str] = ..., remedy: _Optional[str] = ..., is_round: _Optional[bool] = ...) -> None: ...
+    is_flat: bool
+    later: _containers.RepeatedCompositeFieldContainer[LaterCopy]
+    def __init__(self, target_name: _Optional[str] = ..., snapshot_name: _Optional[str] = ..., snapshot_id: _Optional[int] = ..., base_id: _Optional[int] = ..., base_size_bytes: _Optional[int] = ..., offset_bytes: _Optional[int] = ..., copied_bytes: _Optional[int] = ..., load: _Optional[float] = ..., is_last: _Optional[bool] = ..., error: _Optional[str] = ..., error_kind: _Optional[str] = ..., remedy: _Optional[str] = ..., is_round: _Optional[bool] = ..., is_flat: _Optional[bool] = ..., later: _Optional[_Iterable[_Union[LaterCopy, _Mapping]]] = ...) -> None: ...
 
 class TransferAssignment(_message.Message):
     __slots__ = ("transfer", "run", "holder", "target", "full", "source", "base_name", "loaded_bytes", "verify", "tag_key")

@@ -22,7 +22,7 @@ def site(tmp_path_factory):
     try:
         running.describe(1, 1)
         with running.local.directory.config_file("chunkserver-1").open("a") as file:
-            file.write("\n[options]\nlayer_bytes_per_second = \"2MiB\"\n")
+            file.write('\n[options]\nlayer_bytes_per_second = "2MiB"\n')
         running.start()
         yield running
     finally:

@@ -96,7 +96,8 @@ class AsyncVolumes(AsyncVolumeOpener):
     ) -> VolumeInfo:
         """Copies into a clone, even in use, what it shares with its source. `wait` awaits that and
         the task `load_id`, for at most `seconds` (CurveTimeoutError), and tells `explain` of
-        delays. That task's error, a full pool or a lost sector raises.
+        delays. That task's error, a lack of space, a lost sector or the cancellation of the task
+        `flatten_id` raises.
         """
         from curve_py.client.clones import operations as clone_operations
 
