@@ -75,6 +75,7 @@ class LoadJob(Job):
         self._turns, self._open_source, self._open_base = turns, open_source, open_base
         self._source_need, self._pool_need = assignment.source.url, ""
         self._update(loaded_bytes=assignment.loaded_bytes, done_bytes=assignment.loaded_bytes)
+        self._update(stored_bytes=assignment.stored_bytes)
         self._opening = threading.Lock()
         self._source: Source | None = None
         self._base: Base | None = None
@@ -211,6 +212,7 @@ class LoadJob(Job):
                         base.write_zeroes(offset + start, len(run))
                     else:
                         base.write(offset + start, run)
+                        self._count_stored(len(run))
             elif not is_zero:
                 self._write(base, offset + start, run)
 
@@ -221,7 +223,12 @@ class LoadJob(Job):
             count = self.room.admit(len(data) - done)
             with self._watch.waiting_for(self._pool_need), self._as_passing():
                 base.write(offset + done, data[done : done + count])
+            self._count_stored(count)
             done += count
+
+    def _count_stored(self, size_bytes: int) -> None:
+        with self._lock:
+            self._report["stored_bytes"] += size_bytes
 
     @contextlib.contextmanager
     def _as_passing(self) -> Iterator[None]:

@@ -532,7 +532,7 @@ class MoveWork(_message.Message):
     def __init__(self, target_name: _Optional[str] = ..., snapshot_name: _Optional[str] = ..., snapshot_id: _Optional[int] = ..., base_id: _Optional[int] = ..., base_size_bytes: _Optional[int] = ..., offset_bytes: _Optional[int] = ..., copied_bytes: _Optional[int] = ..., load: _Optional[float] = ..., is_last: _Optional[bool] = ..., error: _Optional[str] = ..., error_kind: _Optional[str] = ..., remedy: _Optional[str] = ..., is_round: _Optional[bool] = ..., is_flat: _Optional[bool] = ..., later: _Optional[_Iterable[_Union[LaterCopy, _Mapping]]] = ...) -> None: ...
 
 class TransferAssignment(_message.Message):
-    __slots__ = ("transfer", "run", "holder", "target", "full", "source", "base_name", "loaded_bytes", "verify", "tag_key")
+    __slots__ = ("transfer", "run", "holder", "target", "full", "source", "base_name", "loaded_bytes", "stored_bytes", "verify", "tag_key")
     TRANSFER_FIELD_NUMBER: _ClassVar[int]
     RUN_FIELD_NUMBER: _ClassVar[int]
     HOLDER_FIELD_NUMBER: _ClassVar[int]
@@ -541,6 +541,7 @@ class TransferAssignment(_message.Message):
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     BASE_NAME_FIELD_NUMBER: _ClassVar[int]
     LOADED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    STORED_BYTES_FIELD_NUMBER: _ClassVar[int]
     VERIFY_FIELD_NUMBER: _ClassVar[int]
     TAG_KEY_FIELD_NUMBER: _ClassVar[int]
     transfer: Transfer
@@ -551,9 +552,10 @@ class TransferAssignment(_message.Message):
     source: LoadSource
     base_name: str
     loaded_bytes: int
+    stored_bytes: int
     verify: bool
     tag_key: bytes
-    def __init__(self, transfer: _Optional[_Union[Transfer, _Mapping]] = ..., run: _Optional[int] = ..., holder: _Optional[str] = ..., target: _Optional[_Union[BackupTarget, _Mapping]] = ..., full: _Optional[bool] = ..., source: _Optional[_Union[LoadSource, _Mapping]] = ..., base_name: _Optional[str] = ..., loaded_bytes: _Optional[int] = ..., verify: _Optional[bool] = ..., tag_key: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, transfer: _Optional[_Union[Transfer, _Mapping]] = ..., run: _Optional[int] = ..., holder: _Optional[str] = ..., target: _Optional[_Union[BackupTarget, _Mapping]] = ..., full: _Optional[bool] = ..., source: _Optional[_Union[LoadSource, _Mapping]] = ..., base_name: _Optional[str] = ..., loaded_bytes: _Optional[int] = ..., stored_bytes: _Optional[int] = ..., verify: _Optional[bool] = ..., tag_key: _Optional[bytes] = ...) -> None: ...
 
 class WantedRange(_message.Message):
     __slots__ = ("transfer_id", "offset_bytes", "size_bytes")

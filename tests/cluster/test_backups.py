@@ -318,6 +318,7 @@ def test_a_restored_volume_is_usable_before_it_is_loaded(client, model, minio, u
     task_id = restored(client, model, name, "early", url, rate=CRAWL, size=80 * MIB)
     with pytest.raises(ConflictError, match="'early' is still being loaded"):
         BackupCatalog(url).delete(name)
+    client.volumes().open("early").close()
     with pytest.raises(ConflictError, match="would lack data"):
         client.transfers().cancel(task_id)
     minio.kill()

@@ -103,3 +103,19 @@ def test_a_restore_gives_its_space_back_to_a_volume_that_grows(client, volumes, 
     )
     assert "never used" in task.error
     eventually(lambda: used_mib(client) == 100)
+
+
+def test_a_load_counts_its_data_and_can_be_cancelled_while_its_volume_is_unused(
+    client, volumes, tmp_path
+):
+    tasks, url = client.transfers(), tmp_path.as_uri()
+    tasks.wait(client.backups().create("template@gold", url).task_id)
+    task_id = client.backups().restore("template@gold", "slow", url, rate=MIB).load_id
+    task = eventually(lambda: tasks.get(task_id), holds=lambda t: t.done_bytes)
+    assert task.done_bytes < task.size_bytes == 40 * MIB
+    tasks.cancel(task_id)
+    assert "slow" not in [each.name for each in volumes.list()]
+    eventually(lambda: tasks.get(task_id).state == "cancelled" and used_mib(client) == 40)
+    copy = volumes.clone("template@gold", "copy", pool="fast")
+    done = tasks.wait(copy.load_id)
+    assert (done.done_bytes, done.size_bytes) == (40 * MIB, 40 * MIB)

@@ -100,7 +100,7 @@ def test_each_part_frees_what_it_has_announced(site, client):
         ("volume", "a"): (1, 1),
     }
     parts = until_parts(client, "mixed", wanted)
-    assert "Clones (a, b) keep 7 MiB" in parts["deleted volume", "image"].note
+    assert "Clones (a, b) keep up to 7 MiB" in parts["deleted volume", "image"].note
     shown = site.curve("pool", "show", "mixed", "--parts", "2")["space"]
     assert [each["name"] for each in shown["parts"]] == ["image", "web"]
     text = site.run("pool", "show", "mixed", "--parts", "2", json=False).stdout

@@ -18,10 +18,11 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """End an unfinished or failed backup, move or flattening.
+    """End an unfinished or failed backup, move, flattening or load.
 
     What a backup has stored stays as an incomplete backup, which can be resumed or deleted. A
-    volume stays in its old pool. A clone stays a clone, and keeps what was copied.
+    volume stays in its old pool. A clone stays a clone, and keeps what was copied. A load's
+    volume is deleted, unless it has been used; then the load cannot be cancelled.
     """
 
     def cancel(task_id: int) -> None:

@@ -102,14 +102,18 @@ class Comparison:
         if lost.backup:
             backups = [(s.every_seconds, _kept_backups(s)) for s in self._there if s.backup]
             yield from _shortfalls("backups", lost, _kept_backups(lost), backups)
+            is_verified_there = any(map(self._is_verified, self._there))
+            if backups and self._is_verified(lost) and not is_verified_there:
+                yield f"no verification of backups as by policy '{lost.policy}'"
 
     def _risks_of_plain_backups(self) -> Iterator[str]:
         here = [self._is_encrypted(each.backup) for each in self._here if each.backup]
         there = [self._is_encrypted(each.backup) for each in self._there if each.backup]
-        gains_plain = any(s.backup and not self._is_encrypted(s.backup) for s in self._gained)
+        plain = [s.policy for s in self._gained if s.backup and not self._is_encrypted(s.backup)]
         loses_encrypted = any(s.backup and self._is_encrypted(s.backup) for s in self._lost)
-        if (gains_plain and here and all(here)) or (loses_encrypted and there and not any(there)):
-            yield "plain backups instead of encrypted ones"
+        if (plain and here and all(here)) or (loses_encrypted and there and not any(there)):
+            by = f" by policy '{plain[0]}'" if plain else ""
+            yield f"plain backups{by} instead of encrypted ones"
 
     # --- Remedies -------------------------------------------------------------------------------
 
@@ -131,13 +135,21 @@ class Comparison:
 
     def _replacing(self, lost: Schedule) -> str:
         """The step after which the other pool gives the volume what this policy gives it."""
-        options = ["--every", format_duration(lost.every_seconds), "--keep", str(lost.keep)]
+        policy = self._state.policies[lost.policy]
+        options = ["--every", format_duration(lost.every_seconds)]
+        if policy.cron:
+            options = ["--cron", policy.cron, "--time-zone", policy.time_zone]
+        options += ["--keep", str(lost.keep)]
         aim = f"To replace policy '{lost.policy}' there"
         if lost.backup:
             limit = self._limit_of(lost)
             repository = "" if limit else lost.backup.repository
             options += ["--keep-backups", str(_kept_backups(lost))]
             options += ["--backup-to", repository or "REPOSITORY"]
+            if policy.verify_every_seconds:
+                options += ["--verify-every", format_duration(policy.verify_every_seconds)]
+            if lost.backup.bytes_per_second:
+                options += ["--rate", f"{lost.backup.bytes_per_second // 1024}KiB/s"]
             if limit:
                 aim = f"{limit} {aim} with another repository"
             if not repository and self._is_encrypted(lost.backup):
@@ -155,6 +167,10 @@ class Comparison:
     def _is_stopped(self, schedule: Schedule) -> bool:
         policy = self._state.policies.get(schedule.policy)
         return policy is not None and is_stopped(self._state, policy)
+
+    def _is_verified(self, schedule: Schedule) -> bool:
+        policy = self._state.policies.get(schedule.policy)
+        return bool(schedule.backup and policy and policy.verify_every_seconds)
 
     def _is_encrypted(self, backup: Remote) -> bool:
         return bool(backup_key(self._state, backup))

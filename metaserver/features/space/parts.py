@@ -177,4 +177,6 @@ def _kept(clones: Collection[str], size_bytes: int) -> str:
     if len(clones) > len(names):
         names.append(f"{len(clones) - len(names)} more")
     listed = f" ({', '.join(names)})" if names else ""
-    return f"Clones{listed} keep {format_size(size_bytes)} until they are deleted or flattened."
+    return (
+        f"Clones{listed} keep up to {format_size(size_bytes)} until they are deleted or flattened."
+    )

@@ -321,7 +321,7 @@ class Admission:
         if shortage:
             waits_for = NoSpaceError(self._lack_of(work, claim, shortage), self._remedy(work))
         if work.kind is not TransferKind.FLATTEN:
-            return Turn(shortage is None, waits_for)
+            return Turn(shortage is None, waits_for, total_bytes=figures.total_bytes or 0)
         assert work.volume is not None
         clone_id, total_bytes = work.volume.volume_id, figures.total_bytes or 0
         has_figures = is_known and figures.is_final
@@ -381,7 +381,7 @@ class Admission:
 
     def _remedy(self, work: _Work) -> str:
         if work.kind is TransferKind.LOAD:
-            return f"{_FREE_SPACE} Deleting the volume ends the load."
+            return "Free space in the pool, add chunkservers, or delete the volume."
         if self._can_end(work):
             return f"{_FREE_SPACE} " + command_text("Or give it up: curve task cancel {}", work.key)
         return _FREE_SPACE

@@ -138,6 +138,10 @@ def cancel_transfer(state: MetaState, command: CancelTransfer) -> TransferChange
         transfer = replace(transfer, progress=replace(transfer.progress, error="", remedy=""))
     is_unread = command.readers_fenced and not state.lineage.child_count(transfer.base_id)
     if transfer.base_id and not is_unread:
+        if state.log_version >= LOG_0_7 and is_disposable(state, transfer):
+            # The leader cancels the task once this deletion is applied (R17).
+            remove_volume(state, state.volumes[transfer.volume_id])
+            return TransferChanged(transfer.transfer_id)
         raise RefusedError(
             Reason.CONFLICT,
             f"Task {transfer.transfer_id} loads volume '{transfer.name}', which would lack data.",

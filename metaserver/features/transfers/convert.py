@@ -105,6 +105,7 @@ def assignment_message(
         full=transfer.full,
         verify=transfer.verify,
         loaded_bytes=transfer.progress.loaded_bytes,
+        stored_bytes=transfer.progress.stored_bytes,
     )
     if transfer.move:
         return message

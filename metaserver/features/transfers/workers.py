@@ -63,6 +63,7 @@ class Turn(NamedTuple):
     waits_for: CurveError | None = None
     progress: Progress | None = None  # of a flattening, like the next
     is_running: bool = False
+    total_bytes: int = 0  # of a load: the data that it writes; 0: not known
 
 
 @dataclass(slots=True)
@@ -132,6 +133,9 @@ class Workers:
             progress = replace(
                 progress, error=why.message, error_kind=why.kind.value, remedy=why.remedy
             )
+        if transfer.kind is TransferKind.LOAD:
+            total_bytes = transfer.data_bytes or (turn.total_bytes if turn else 0)
+            progress = _in_data(progress, total_bytes)
         return state, worker, with_renewal(self._state, transfer, progress)
 
     def reported(self, transfer: Transfer) -> Progress:
@@ -442,6 +446,23 @@ class Workers:
                     await self._replicator.submit(
                         CancelTransfer(b"", clock.now_ms(), load.transfer_id, readers_fenced=True)
                     )
+
+
+def _in_data(progress: Progress, total_bytes: int) -> Progress:
+    """A load's progress without the holes of its source. Its worker reports a position.
+
+    Without a total, the rest of the source is taken to be as dense as its start.
+    """
+    written_bytes = progress.stored_bytes
+    if progress.done_bytes and not written_bytes:  # only zeros so far, or a worker of version 0.6.0
+        return progress
+    if not total_bytes and progress.done_bytes:
+        total_bytes = written_bytes * progress.size_bytes // progress.done_bytes
+    if not total_bytes:
+        return replace(progress, stored_bytes=0)
+    is_complete = 0 < progress.size_bytes <= progress.done_bytes
+    done_bytes = total_bytes if is_complete else min(written_bytes, total_bytes)
+    return replace(progress, size_bytes=total_bytes, done_bytes=done_bytes, stored_bytes=0)
 
 
 def _needs_worker(transfer: Transfer) -> bool:

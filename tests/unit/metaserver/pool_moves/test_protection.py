@@ -110,3 +110,13 @@ def test_no_consent_sends_a_schedule_s_backups_to_the_keys_of_the_old_pool(world
         compare(world).check(compare(world).risks())
     step = "curve snapshot schedule db --name daily --every 1d --keep 7 --backup-to REPOSITORY"
     assert refused.value.remedy.endswith(step)
+
+
+def test_verification_counts_and_the_remedy_keeps_all_settings(world):
+    slow = replace(SEALED, bytes_per_second=1 << 20)
+    old = policy("old", "default", backup=slow, verify_every_seconds=HOUR, cron="0 * * * *")
+    world.state.policies.update(old=old, new=policy("new", "fast", backup=SEALED))
+    with pytest.raises(ConflictError, match="no verification") as refused:
+        compare(world).check(())
+    for option in ("--cron '0 * * * *' --time-zone UTC", "--verify-every 1h --rate 1024KiB/s"):
+        assert option in refused.value.remedy
