@@ -18,7 +18,6 @@ import contextlib
 import logging
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from functools import partial
 
 from curve_py import clock, supervisor
 from curve_py.access.credential import Credential
@@ -207,8 +206,7 @@ class MapWatcher:
         """Surrounds a stream. It does not wait for the last probe, since I/O may be waiting."""
         ended = threading.Event()
         if self._watch.is_moving:
-            probe = partial(self._await_other_leader, address, ended)
-            threading.Thread(target=probe, name="curve-map-probe", daemon=True).start()
+            supervisor.keep_in_thread("curve-map-probe", self._await_other_leader, address, ended)
         try:
             yield
         finally:

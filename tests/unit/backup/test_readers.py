@@ -7,6 +7,7 @@ import time
 
 import pytest
 from harness.models.backup_history import BLOCK, FAR, History, at_each_step
+from harness.wait import eventually
 
 from curve_py.backup import marks, metadata, objects, reading
 from curve_py.backup.catalog import BackupCatalog
@@ -137,10 +138,7 @@ def test_a_reader_that_stands_still_renews_its_lease(history, monkeypatch):
     def grow_old():
         [path] = history.files("reader-*")
         leave_mark(history, path.name.removeprefix(READER), OLD, OLD)
-        deadline = time.monotonic() + 30
-        while path.stat().st_mtime < time.time() - LEASE_SECONDS:
-            assert time.monotonic() < deadline
-            time.sleep(0.02)
+        eventually(lambda: path.stat().st_mtime >= time.time() - LEASE_SECONDS)
         assert run_schedule(history) == ["s1", "s2"]
 
     read(history, "verify", grow_old)

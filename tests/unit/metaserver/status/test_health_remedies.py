@@ -145,6 +145,7 @@ def troubled_volumes():
     for kind in ("load", "backup", "move"):
         for state in ("failed", "waiting"):
             transfers.troubled.add(id=7, kind=kind, state=state, error_kind="unauthenticated")
+    transfers.troubled.add(id=7, kind="flatten", state="waiting")
     for order in ({}, {"volume": "v", "task_id": 7}, {"volume": "v", "schedule": "1h"}):
         transfers.orphaned.orders.add(paused=bool(order), **order)
     transfers.damaged.add(backup="v@s", url="/my backups")
