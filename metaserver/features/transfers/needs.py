@@ -70,7 +70,19 @@ class Needs:
 
     async def of_move(self, volume: Volume) -> int:
         """The volume's own layers, and a copy of what it inherits."""
-        return await self.own_bytes(volume) + await self.of_flattening(volume)
+        covered = await self._orders.freed_bytes(self._rounds_of(volume), _OVERLAP_SECONDS)
+        own_bytes = await self.own_bytes(volume)
+        # The target overwrites in place what the volume has overwritten behind these snapshots.
+        own_bytes -= sum(size for i, size in covered.items() if i in self._state.volumes)
+        return max(0, own_bytes) + await self.of_flattening(volume)
+
+    def _rounds_of(self, volume: Volume) -> list[Volume]:
+        """The hidden snapshots that the volume's move is comparing."""
+        state = self._state
+        task = state.transfers.moves.get(volume.volume_id)
+        ids = (task.snapshot_id, task.move.copied_id) if task and task.move else ()
+        hidden = (i for i in ids if i in state.snapshots.hidden)
+        return [state.volumes[i] for i in hidden if state.lineage.child_count(i) == 1]
 
     async def of_copy(self, source: Volume) -> int:
         """The content of a volume or a snapshot, without its history."""

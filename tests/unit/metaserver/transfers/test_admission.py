@@ -20,7 +20,11 @@ from metaserver.features.clones.commands.loads import LoadVolume
 from metaserver.features.mirrors.records import Mirror, MirrorRole, Round
 from metaserver.features.pool_moves.commands import MoveVolume
 from metaserver.features.snapshots.commands.flattening import flattening_of
-from metaserver.features.snapshots.commands.snapshots import DeleteSnapshot
+from metaserver.features.snapshots.commands.snapshots import (
+    BeginSnapshots,
+    DeleteSnapshot,
+    NewSnapshot,
+)
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.transfers.admission import PATIENCE_SECONDS
 from metaserver.features.transfers.commands import AbandonTransfer, CancelTransfer
@@ -144,6 +148,21 @@ async def test_a_copy_counts_neither_overwritten_nor_later_data(site):
     assert await site.needs.of_copy(site.get("db@2")) == 110 * MIB
     assert await site.needs.of_copy(site.get("db")) == 130 * MIB
     assert await site.needs.of_move(site.get("db")) == 400 * MIB
+
+
+async def test_a_move_does_not_count_the_overwrites_behind_its_own_snapshot(site):
+    await site.filled("db", 200)
+    task_id, volume_id = await site.move("db"), site.get("db").volume_id
+    wanted = BeginSnapshots(0, 0, (NewSnapshot("", volume_id, ""),), hidden=True)
+    await site.taker.take(b"", wanted, 20)
+    hidden = site.state.volumes[site.state.transfers.open[task_id].snapshot_id]
+    site.chunkservers.held[hidden.data_id] = 200 * MIB
+    site.layers.covered[hidden.data_id] = 150 * MIB
+    site.hold("db", 360)  # the writer has overwritten 150 MiB, and added 10
+    await asyncio.sleep(2 * PATIENCE_SECONDS)
+    assert task_id in site.state.transfers.open
+    assert site.may_write(task_id)
+    assert await site.needs.of_move(site.get("db")) == 210 * MIB
 
 
 async def test_a_deleted_snapshot_still_counts_for_its_clones(site):
