@@ -9,9 +9,11 @@ from __future__ import annotations
 import json
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import grpc
 import pytest
+from harness.loads.moving import Sectors, Writing, move_under
 from harness.nodes.csi import GIB, MIB, Mode, block_capability, mount_capability, refusal
 from harness.nodes.shares import GANESHA, share_cluster
 from harness.wait import eventually
@@ -208,6 +210,35 @@ def test_shares_move_while_they_are_served(shares, driver):
     for volume_id in (first, second):
         driver.delete(volume_id)
     shares.delete(shares.call("GetShare", name="moved-homes"))
+
+
+@pytest.mark.long
+def test_an_open_file_is_written_while_its_share_moves(shares, driver):
+    shares.curve("pool", "create", "other", "--copysets", "2", "--trash-time", "0")
+    volume_id = driver.create("written", MANY, MIB)
+    driver.publish(volume_id, MANY)
+    share = shares.served(record(shares, volume_id))
+    with shares.connect() as library, client_of(shares, driver, share) as client:
+        file = client.open("slots", create=True)
+        slots = Sectors(partial(client.read, file), partial(client.write, file))
+        with Writing(slots) as writing:
+            snapshots = move_under(writing, library, "written", ("other", "default"))
+            writes = writing.stop()
+        client.close(file)
+        assert shares.show(share).generation == share.generation, "its server was restarted"
+        for name in snapshots:
+            library.snapshots().delete(name)
+
+    # The clone's server has nothing in its cache.
+    clone = driver.create("reread", MANY, MIB, volume_id)
+    driver.publish(clone, MANY)
+    with client_of(shares, driver, shares.served(record(shares, clone))) as client:
+        file = client.open("slots")
+        assert Writing.verified_in(Sectors(partial(client.read, file), None)) == writes
+        client.close(file)
+    for each in (volume_id, clone):
+        driver.unpublish(each)
+        driver.delete(each)
 
 
 def test_a_share_is_restored_from_its_backup(shares, driver, tmp_path):

@@ -8,6 +8,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+from curve_py.types import SECTOR_BYTES
 from harness.loads import verifying_client
 from harness.wait import eventually
 
@@ -57,6 +58,34 @@ class Writing:
     def __exit__(self, *_):
         self._stopping.set()
         self._thread.shutdown(wait=False)
+
+
+class Sectors:
+    """Lets `Writing` use a file or a device that takes only whole sectors, from `start` on."""
+
+    def __init__(self, read, write, start=0):
+        self._read, self._write, self._start = read, write, start
+
+    def read(self, offset, size):
+        data = bytes(self._read(self._start + offset, size + -size % SECTOR_BYTES))
+        return data.ljust(size, b"\0")[:size]  # a file may end earlier
+
+    def write(self, offset, data):
+        self._write(self._start + offset, data + bytes(-len(data) % SECTOR_BYTES))
+
+
+def move_under(writing, client, name, pools):
+    """Moves the volume to each pool in turn, with a snapshot during each move. Returns those."""
+    snapshots = []
+    writing.goes_on()
+    for pool in pools:
+        task_id = client.volumes().move(name, pool, wait=False, accept_risk=True).move_id
+        writing.goes_on()
+        snapshots += (each.name for each in client.snapshots().create(f"{name}@to-{pool}"))
+        assert client.transfers().wait(task_id).state == "done"
+        assert client.volumes().get(name).pool == pool
+        writing.goes_on()
+    return snapshots
 
 
 def is_allocated_alike(one, other):
