@@ -10,7 +10,8 @@ from typing import Any
 
 from curve_py import clock
 from curve_py.access.key import Role
-from curve_py.errors import InvalidError, NotFoundError
+from curve_py.command_text import command_text
+from curve_py.errors import ConflictError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
 from metaserver.api.convert import check_reference, request_id_of
@@ -43,6 +44,8 @@ class PoolMoveCalls(Calls):
         volume = await self._meta.get_volume(request.name, request.volume_id)
         pool = self._state.pool_of_name(request.pool_name)
         known = self._state.transfers.moves.get(volume.volume_id)
+        if pool and pool.pool_id != volume.pool_id:
+            _check_not_standby(volume, pool)
         risks, effects = self._judge(volume, pool, known, accept_risk=request.accept_risk)
         logged_risks = risks if self._state.log_version >= LOG_0_7 else ()
         admitted: contextlib.AbstractContextManager[None] = contextlib.nullcontext()
@@ -170,3 +173,20 @@ class PoolMoveCalls(Calls):
                 base_size_bytes=other.size_bytes,
                 is_head=each.snapshot is None,
             )
+
+
+def _check_not_standby(volume: Volume, pool: Pool) -> None:
+    """The command refuses it too, but with a remedy that only a primary can follow, and the log
+    keeps that text (R16).
+    """
+    if volume.mirror and volume.mirror.barred:
+        name = volume.mirror.name
+        raise ConflictError(
+            f"Volume '{volume.name}' cannot move to pool '{pool.name}', because it is a standby "
+            f"in mirror '{name}'.",
+            command_text("Run `curve mirror follow {} --pool {}` here, ", name, pool.name)
+            + command_text("and `curve mirror disable {} --volume {}` ", name, volume.name)
+            + command_text("in the primary. Run `curve mirror sync {}` there and then here. ", name)
+            + "Then add the volume again. Its new copy goes to that pool, and the old one stays "
+            "until you delete it.",
+        )
