@@ -35,14 +35,22 @@ class Volume:
     handle: client.Volume | None = None  # an attachment that lasts for several steps
     # Each earlier content, with a time in milliseconds by which it had been replaced.
     history: list[tuple[Content, float]] = field(default_factory=list, repr=False)
+    inherited_bytes: int = 0  # at most so much of its data lies in the layers of its source
+    written_bytes: int = 0  # at most so much space was taken by all of its scribbles
+    # The snapshots that it was rolled back to. None stands for one that the model does not know.
+    branch_points: list[Snapshot | None] = field(default_factory=list, repr=False)
 
     def change(self, content):
         self.history.append((self.content, 1000 * time.time()))
         self.content = content
 
+    def roll_back(self, snapshot):
+        self.change(snapshot.content)
+        self.branch_points.append(snapshot)
+
     def move_to(self, pool):
         """Its snapshots follow it. Its clones keep their pool, and the placement that they had."""
-        self.pool, self.origin = pool, None
+        self.pool, self.origin, self.inherited_bytes = pool, None, 0
 
     def assert_had(self, content, since_ms, name):
         """Checks a snapshot that the cluster began to take by itself at the given time."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 
 STEP_SECONDS_MAX = 240
+WAIT_SECONDS = 200  # a wait that ends before its step does can say what it has seen
 
 
 DECK = []  # the steps of one round

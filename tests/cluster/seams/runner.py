@@ -20,7 +20,8 @@ from pathlib import Path
 
 import pytest
 from cluster.seams import claims, registry, verbs
-from cluster.seams.registry import STEP_SECONDS_MAX
+from cluster.seams.footprint import space_faults
+from cluster.seams.registry import STEP_SECONDS_MAX, WAIT_SECONDS
 from cluster.seams.servers import CrashingCluster
 from cluster.seams.world import World
 from harness.image_server import ImageServer
@@ -49,7 +50,10 @@ def run(seed, rounds, metaserver_count):
         stack.callback(world.resources.close)
         print(f"seed {seed}")
         try:
-            for number, step in enumerate(_steps(seed, rounds), 1):
+            number = 0
+            for step in _steps(seed, rounds):
+                if step not in _WAITS:  # they choose nothing, so a seed's plot ignores them
+                    number += 1
                 note(f"{number:3} {step.__name__}", indent="")
                 world.random.seed(f"{seed} {number}")
                 take(step, world)
@@ -68,7 +72,7 @@ def _steps(seed, rounds):
         yield from order.sample(registry.DECK, len(registry.DECK))
         if number == rounds:
             yield from dict.fromkeys(registry.CLAIMS.values())
-        yield from registry.CHECKS
+        yield from (*registry.CHECKS, *_WAITS)
     yield from (delete_everything, *registry.CLEAN_UPS, space_comes_back)
 
 
@@ -88,6 +92,36 @@ def take(step, world, seconds=STEP_SECONDS_MAX):
 
 def wait_for_features(world):
     eventually(lambda: "guards" in world.client.status().features_enabled, seconds=STEP_SECONDS_MAX)
+
+
+def every_task_ends(world):
+    """Schedules keep adding tasks, so this waits only for those that are open now."""
+
+    def open_tasks():
+        transfers = {("transfer", each.task_id): each for each in world.open_transfers()}
+        return transfers | {("replica", t.task_id): t for t in world.client.tasks().running}
+
+    world.heal()
+    awaited = open_tasks().keys()
+    eventually(
+        lambda: [task for key, task in open_tasks().items() if key in awaited],
+        "the end of all tasks",
+        holds=lambda left: not left,
+        seconds=WAIT_SECONDS,
+    )
+
+
+def space_adds_up(world):
+    for pool in world.pools:
+        eventually(
+            lambda pool=pool: space_faults(world, pool),
+            f"the parts of pool {pool.name}",
+            holds=lambda faults: not faults,
+            seconds=WAIT_SECONDS,
+        )
+
+
+_WAITS = every_task_ends, space_adds_up
 
 
 def delete_everything(world):

@@ -112,6 +112,8 @@ class World:
         self.note(
             f"{info.name} is id {volume.id} in {pool.name}: {size} B, {info.stripe_count} wide"
         )
+        if content.blocks:
+            volume.inherited_bytes = sum(end - start for start, end in areas(size))
         if "tier" in info.labels:  # a restore brings the label that its backup has
             volume.tier, volume.was_scheduled = info.labels["tier"], True
             self.note(f"{info.name} is {volume.tier}")
@@ -227,6 +229,7 @@ class World:
                     self.random.choice((handle.discard, handle.write_zeroes))(offset, size)
                     data = bytes(size)
                 volume.change(volume.content.written(offset, data))
+                volume.written_bytes += max(size, BLOCK)
 
     def read(self, name):
         with self.opened(name) as handle:

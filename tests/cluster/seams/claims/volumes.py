@@ -59,7 +59,7 @@ def report_snapshots_and_clones(world):
     snapshot = take_snapshot(world, volume)
     world.scribble(volume)
     report(world, "snapshot rollback", snapshot.name)
-    volume.change(snapshot.content)
+    volume.roll_back(snapshot)
     world.verify(volume)
     said = report(world, "volume clone", snapshot.name, world.free_name())
     clone = adopt(world, said, volume.pool, volume.size, snapshot.content)

@@ -29,7 +29,7 @@ def restart_an_export(world):
     if world.chance(0.5):
         pool, task_id = moves.begin(world, volume)
         moves.await_end(world, task_id)
-        volume.move_to(pool)
+        moves.arrive(world, volume, pool)
     if qemu_io.IS_AVAILABLE:
         with qemu_io.connected(wanted.socket) as run:
             run(f"write -P {byte} 0 {BLOCK}")

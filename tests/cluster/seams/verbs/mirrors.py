@@ -101,6 +101,7 @@ def switch_back(world):
     there.demote(name)
     here.promote(name)
     for volume in members(world):
+        volume.branch_points.append(None)  # a standby goes back to the snapshot of a round
         world.verify(volume)
 
 

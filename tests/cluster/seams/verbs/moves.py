@@ -7,6 +7,7 @@ as the verbs of other features work on the volume.
 import time
 
 import pytest
+from cluster.seams.footprint import Footprint
 from cluster.seams.registry import STEP_SECONDS_MAX, verb
 from cluster.seams.verbs import backups, loads, schedules, snapshots, trash, volumes
 from cluster.seams.verbs.pools import create_pool
@@ -32,6 +33,10 @@ MEANWHILE = (
 )
 
 
+class Footprints(dict):
+    """Of each volume, when its last move began."""
+
+
 def another_pool(world, volume):
     return world.pick([p for p in world.pools if p is not volume.pool]) or create_pool(world)
 
@@ -52,6 +57,7 @@ def begin(world, volume):
     """Returns the new pool and the task's id."""
     pool = another_pool(world, volume)
     world.note(f"move {volume.name} (id {volume.id}) from {volume.pool.name} to {pool.name}")
+    world.part(Footprints)[volume] = Footprint(world, volume)
     move = world.client.volumes().move  # the pools' trash times differ
     info = world.after_transfers(move, volume.name, pool.name, wait=False, accept_risk=True)
     return pool, info.move_id
@@ -66,8 +72,13 @@ def await_end(world, task_id):
 
 def finish(world, volume, pool, task_id):
     await_end(world, task_id)
-    volume.move_to(pool)
+    arrive(world, volume, pool)
     verify(world, volume)
+
+
+def arrive(world, volume, pool):
+    volume.move_to(pool)
+    world.part(Footprints).pop(volume).assert_is_kept()
 
 
 def verify(world, volume):

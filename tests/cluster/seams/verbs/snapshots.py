@@ -32,7 +32,7 @@ def roll_back(world):
             world.client.snapshots().rollback(snapshot.name)
         world.detach(snapshot.volume)
     world.client.snapshots().rollback(snapshot.name)
-    snapshot.volume.change(snapshot.content)
+    snapshot.volume.roll_back(snapshot)
 
 
 @verb("snapshot diff", "snapshot show", weight=2)
