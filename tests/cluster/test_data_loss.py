@@ -12,7 +12,7 @@ from curve_py.client import Cluster
 from curve_py.errors import ConflictError
 
 MIB = 1 << 20
-WIDE_BYTES = 64 << 30  # it reaches every copyset
+WIDE_BYTES = 64 << 30  # it reaches a copyset of the lost host
 
 
 @pytest.fixture
@@ -70,5 +70,7 @@ def test_a_host_is_given_up_and_the_team_learns_what_it_has_lost(site, tmp_path)
     team = Cluster.connect(site.directory, secret=keys["solo"])
     with team, pytest.raises(ConflictError, match="latest loss"):
         team.volumes().acknowledge_loss("db", marks["db"] - 1)  # its key may ask
-    site.curve(*finding.remedies[-1].steps[0].argv[1:])
+    remedy = finding.remedies[-1].steps[0].argv[1:]
+    assert remedy == ("volume", "acknowledge-loss", "db", str(marks["db"]))
+    site.curve(*remedy)
     assert losses("solo") == []

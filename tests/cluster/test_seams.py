@@ -20,6 +20,7 @@ LONG_SECONDS = 600
 LEFT_OUT = {
     "volume repair": "it needs a node that mounts the volume",
     "volume headroom": "it matters only in a full pool",
+    "volume acknowledge-loss": "no step here loses data; the stories do",
     "volume trace": "it only measures",
     **{
         f"{noun} show": "it is one item of the list"

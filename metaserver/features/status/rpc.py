@@ -404,7 +404,10 @@ def _narrow_status(state: MetaState, answer: pb.ClusterStatus) -> None:
     pool_ids = {each.id for each in answer.pools}
     narrow(answer.losses.lost, lambda each: each.pool_id in pool_ids)
     narrow(answer.losses.blocked, lambda each: each.pool_id in pool_ids)
-    narrow(answer.recovery.needs, lambda each: each.pool in ("", own_pool()))
+    recovery = answer.recovery  # each note has the need at its position
+    pairs = zip(recovery.notes, recovery.needs, strict=True)
+    recovery.notes[:] = [note for note, need in pairs if need.pool in ("", own_pool())]
+    narrow(recovery.needs, lambda each: each.pool in ("", own_pool()))
     narrow(answer.transfers.orphaned.orders, lambda each: _is_own(state, each.volume))
     if own_pool():
         answer.transfers.orphaned.omitted_count = 0

@@ -110,7 +110,8 @@ def restore(world, saved, *options):
 def has_arrived(world, volume, pool):
     """The loss has interrupted its move, so either pool is right. A recovered pool is renamed."""
     name = next(each.name for each in world.client.pools() if each.pool_id == pool.id)
-    return any((v.volume_id, v.pool) == (volume.id, name) for v in world.client.volumes().list())
+    found = (*world.client.volumes().list(), *world.client.trash().list())  # as the backup had it
+    return any((each.volume_id, each.pool) == (volume.id, name) for each in found)
 
 
 def placement_of(world, record_id):
