@@ -400,14 +400,18 @@ def _is_own(state: MetaState, name: str) -> bool:
     return volume is not None and is_visible(state, volume.volume_id)
 
 
+def _narrow_recovery(recovery: pb.RecoveryProgress) -> None:
+    """Each note has its need at the same position, so the two lists lose the same items."""
+    needs = dict(zip(recovery.notes, recovery.needs, strict=True))
+    narrow(recovery.notes, lambda note: needs[note].pool in ("", own_pool()))
+    narrow(recovery.needs, lambda need: need.pool in ("", own_pool()))
+
+
 def _narrow_status(state: MetaState, answer: pb.ClusterStatus) -> None:
     pool_ids = {each.id for each in answer.pools}
     narrow(answer.losses.lost, lambda each: each.pool_id in pool_ids)
     narrow(answer.losses.blocked, lambda each: each.pool_id in pool_ids)
-    recovery = answer.recovery  # each note has the need at its position
-    pairs = zip(recovery.notes, recovery.needs, strict=True)
-    recovery.notes[:] = [note for note, need in pairs if need.pool in ("", own_pool())]
-    narrow(recovery.needs, lambda each: each.pool in ("", own_pool()))
+    _narrow_recovery(answer.recovery)
     narrow(answer.transfers.orphaned.orders, lambda each: _is_own(state, each.volume))
     if own_pool():
         answer.transfers.orphaned.omitted_count = 0
