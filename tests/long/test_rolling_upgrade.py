@@ -191,10 +191,11 @@ def test_the_previous_release_follows_a_rise_to_the_floor_and_can_lead_again(mix
         mixed.old_curve("security", "data-tls", "off")
     for name in ("metaserver-1", "metaserver-2"):
         mixed.restart(name)
-    while "log" in features():
-        mixed.restart("metaserver-3", old=True)  # it has led so far
-    eventually(lambda: set(features().values()) == {"on"})
-    said = mixed.run("feature", "enable", json=False).stderr
+    while mixed.metaserver_leader() == "metaserver-3":
+        mixed.restart("metaserver-3", old=True)
+    eventually(lambda: [name for name, state in features().items() if state != "on"] == ["log"])
+    assert mixed.feature("log") == ("off", {mixed.metaservers["metaserver-3"]: "upgrade"})
+    said = mixed.run("feature", "enable", "layers", json=False).stderr
     assert ("curve security data-tls on" in said) == security["strict"]
     after = mixed.curve("security", "status")
     assert (after["strict"], after["data_tls"], after["steps"]) == (security["strict"], False, [])
