@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
-from metaserver.domain.log_version import LOG_0_6, since
+from metaserver.domain.log_version import LOG_0_6, LOG_0_7, since
 from metaserver.domain.results import Done
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING
@@ -19,12 +19,21 @@ VERSION_MAX = 1 << 62
 
 
 @since(LOG_0_6)
+@since(LOG_0_7, "past_0_6")
 @dataclass(frozen=True, slots=True)
 class CompleteUpgrade(Command[Done]):
-    """Raises the cluster's version, which rules out a downgrade."""
+    """Raises the cluster's version, which rules out a downgrade.
+
+    Invariant: a metaserver that does not know `version` stops at this entry. Otherwise it would
+    apply later commands by the old rules, and its state would differ from that of the others.
+    """
 
     version: int
     request_id: bytes = b""
+    past_0_6: bool = False  # release 0.6.0 accepts any version, but stops at this field
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "past_0_6", self.version > LOG_0_6)
 
 
 @handles(CompleteUpgrade, NOTHING, fates.REPORTED, QUIET)

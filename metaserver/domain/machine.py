@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from curve_py.access.key import Role
 from metaserver.domain import key_scope, repositories
-from metaserver.domain.codec import decode_command
+from metaserver.domain.codec import CodecError, decode_command
 from metaserver.domain.command import Command, declarations
 from metaserver.domain.events import Entry, Recorded, Signed, keep_event
 from metaserver.domain.log_version import NEWEST, version_of
@@ -27,6 +27,8 @@ def apply(state: MetaState, data: bytes) -> object:
     result = _apply(state, entry)
     if state.log_version < NEWEST:  # afterwards, because a restore replaces the state
         state.raise_log_version(version_of(entry))
+    if state.log_version > NEWEST:
+        raise CodecError(f"it raises the log to version {state.log_version}")
     return result
 
 

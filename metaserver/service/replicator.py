@@ -38,6 +38,7 @@ from curve_py.proto.common_pb2 import DiskFault
 from curve_py.service.native_events import NativeEvents
 from curve_py.version import VERSION
 from metaserver.domain import machine
+from metaserver.domain.cluster import CompleteUpgrade
 from metaserver.domain.codec import CodecError, encode_command
 from metaserver.domain.command import Command, Outcome
 from metaserver.domain.events import Entry, Recorded
@@ -224,7 +225,8 @@ class Replicator:
                 "(docs/guides/recovery.md, Reverted metadata).",
             )
         version = max(self.state.log_version, FLOOR)
-        if version < NEWEST and version_of(command) > version:
+        raises_version = isinstance(command, CompleteUpgrade)
+        if version < NEWEST and version_of(command) > version and not raises_version:
             raise ConflictError(
                 "The cluster cannot do this before its upgrade is complete.",
                 "Complete it, as docs/guides/upgrading.md describes.",

@@ -8,7 +8,7 @@ import pytest
 
 from metaserver.domain import machine
 from metaserver.domain.cluster import CompleteUpgrade
-from metaserver.domain.codec import encode_command
+from metaserver.domain.codec import CodecError, encode_command
 from metaserver.domain.command import Command, declarations
 from metaserver.domain.events import Recorded, Signed
 from metaserver.domain.log_version import (
@@ -17,6 +17,8 @@ from metaserver.domain.log_version import (
     LOG_0_3,
     LOG_0_5,
     LOG_0_6,
+    LOG_0_7,
+    NEWEST,
     declared_version,
 )
 from metaserver.domain.old_formats import RequireFeatures
@@ -38,6 +40,7 @@ from metaserver.features.transfers.records import Owner, Remote
         (RequireFeatures(0, log_version=LOG_0_3), LOG_0_3),
         (RequireFeatures(0, past_0_4=True), LOG_0_5),
         (CompleteUpgrade(LOG_0_6), LOG_0_6),
+        (CompleteUpgrade(LOG_0_7), LOG_0_7),
         (CreateBackup(b"r" * 16, 1, "a@b", 0, Remote("/backups", owner=Owner())), LOG_0_3),
     ],
 )
@@ -45,6 +48,13 @@ def test_the_log_and_its_snapshot_show_the_same_version(command, version):
     state = MetaState()
     machine.apply(state, encode_command(command))
     assert state.log_version == restore(Capture(state).slices()).log_version == version
+
+
+def test_a_metaserver_stops_where_the_log_rises_above_its_version():
+    with pytest.raises(CodecError, match=f"version {NEWEST + 1}"):
+        machine.apply(MetaState(), encode_command(CompleteUpgrade(NEWEST + 1)))
+    assert b"past_0_6" in encode_command(CompleteUpgrade(LOG_0_7))
+    assert b"past_0_6" not in encode_command(CompleteUpgrade(LOG_0_6))
 
 
 def test_whatever_a_release_cannot_read_declares_a_later_version():
