@@ -36,6 +36,7 @@ class Comparison:
         names_here, names_there = ({each.name for each in side} for side in (self._here, there))
         # A paused policy counts as a loss, since it may be resumed, but it replaces no other.
         self._there = [each for each in there if not self._is_stopped(each)]
+        self._stopped = [each for each in there if self._is_stopped(each)]
         self._lost = [each for each in self._here if each.name not in names_there]
         self._gained = [each for each in self._there if each.name not in names_here]
 
@@ -93,16 +94,17 @@ class Comparison:
             trash = f"a trash time of {format_duration(new_seconds)}" if new_seconds else "no trash"
             yield f"{trash} instead of {format_duration(old_seconds)}"
 
-    def _risks_without(self, lost: Schedule) -> Iterator[str]:
-        if not self._there:
+    def _risks_without(self, lost: Schedule, *resumed: Schedule) -> Iterator[str]:
+        there = [*self._there, *resumed]
+        if not there:
             yield f"policy '{lost.policy}' would no longer protect it"
             return
-        snapshots = [(each.every_seconds, each.keep) for each in self._there]
+        snapshots = [(each.every_seconds, each.keep) for each in there]
         yield from _shortfalls("snapshots", lost, lost.keep, snapshots)
         if lost.backup:
-            backups = [(s.every_seconds, _kept_backups(s)) for s in self._there if s.backup]
+            backups = [(s.every_seconds, _kept_backups(s)) for s in there if s.backup]
             yield from _shortfalls("backups", lost, _kept_backups(lost), backups)
-            is_verified_there = any(map(self._is_verified, self._there))
+            is_verified_there = any(map(self._is_verified, there))
             if backups and self._is_verified(lost) and not is_verified_there:
                 yield f"no verification of backups as by policy '{lost.policy}'"
 
@@ -135,6 +137,9 @@ class Comparison:
 
     def _replacing(self, lost: Schedule) -> str:
         """The step after which the other pool gives the volume what this policy gives it."""
+        if paused := self._paused_equivalent(lost):
+            step = command_text("curve policy resume {}", paused)
+            return f"Policy '{paused}' would replace '{lost.policy}' there, but is paused: {step}"
         policy = self._state.policies[lost.policy]
         options = ["--every", format_duration(lost.every_seconds)]
         if policy.cron:
@@ -156,6 +161,18 @@ class Comparison:
                 aim += ", encrypted"
         step = command_text("curve policy create NAME --pool {} {}", self._pool.name, options)
         return f"{aim}, run: {step}"
+
+    def _paused_equivalent(self, lost: Schedule) -> str:
+        """The name of a policy that would make up for the lost one if it were resumed, or ""."""
+        needs_encryption = lost.backup and self._is_encrypted(lost.backup)
+        for each in self._stopped:
+            resumed = replace(self._state.policies[each.policy], paused=False)
+            is_plain = each.backup and not self._is_encrypted(each.backup)
+            if is_stopped(self._state, resumed) or (needs_encryption and is_plain):
+                continue
+            if not any(self._risks_without(lost, each)):
+                return each.policy
+        return ""
 
     def _limit_of(self, schedule: Schedule) -> str:
         """A sentence if the schedule's repository would not take the volume in the other pool."""

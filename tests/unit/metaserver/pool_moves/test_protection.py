@@ -120,3 +120,19 @@ def test_verification_counts_and_the_remedy_keeps_all_settings(world):
         compare(world).check(())
     for option in ("--cron '0 * * * *' --time-zone UTC", "--verify-every 1h --rate 1024KiB/s"):
         assert option in refused.value.remedy
+
+
+@pytest.mark.parametrize(
+    ("settings", "is_equivalent"),
+    [
+        ({"backup": SEALED}, True),
+        ({"backup": PLAIN}, False),
+        ({"backup": SEALED, "keep": 2}, False),
+    ],
+)
+def test_the_refusal_names_a_paused_policy_that_would_do(world, settings, is_equivalent):
+    world.state.policies.update(old=OLD, new=policy("new", "fast", paused=True, **settings))
+    with pytest.raises(ConflictError) as refused:
+        compare(world).check(())
+    assert refused.value.remedy.endswith("curve policy resume new") == is_equivalent
+    assert ("curve policy create" in refused.value.remedy) != is_equivalent
