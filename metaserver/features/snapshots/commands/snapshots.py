@@ -21,7 +21,7 @@ from metaserver.domain.export_fencing import end_export
 from metaserver.domain.fencing import without_attachments
 from metaserver.domain.labels import labels_of_copy
 from metaserver.domain.limits import check_labels, check_name
-from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_6, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_6, LOG_0_7, since
 from metaserver.domain.old_formats import has_guards
 from metaserver.domain.reach import remove_volume
 from metaserver.domain.results import Done, PostponedError, Reason, RefusedError, refuse_invalid
@@ -382,8 +382,12 @@ def _user_of(state: MetaState, snapshot: Volume) -> tuple[str, str] | None:
     if snapshot.volume_id in state.exports:
         remedy = command_text("End the export with `curve gateway unexport {}`", snapshot.name)
         return "exported on NVMe/TCP gateways", remedy
+    ignored = {COPY_HOLDER}
+    move = state.transfers.moves.get(facts_of(snapshot).volume_id)
+    if move and state.log_version >= LOG_0_7:  # its worker only measures this one, or has died
+        ignored.add(move.holder)
     for attachment in snapshot.attachments:
-        if attachment.holder != COPY_HOLDER and not mirrors.is_worker(attachment.holder):
+        if attachment.holder not in ignored and not mirrors.is_worker(attachment.holder):
             return f"attached by {attachment.holder}", freeing(snapshot, attachment)
     return None
 

@@ -21,7 +21,11 @@ from metaserver.features.attachments.records import AttachMode
 from metaserver.features.policies.records import Policy, Runs, Selector
 from metaserver.features.pool_moves import commands as c
 from metaserver.features.pools.records import PoolSettings
-from metaserver.features.snapshots.commands.snapshots import BeginSnapshots, NewSnapshot
+from metaserver.features.snapshots.commands.snapshots import (
+    BeginSnapshots,
+    DeleteSnapshot,
+    NewSnapshot,
+)
 from metaserver.features.transfers.commands import CancelTransfer, ReportTransfer
 from metaserver.features.transfers.records import Owner, Progress, Remote
 from metaserver.features.volumes.commands.lifecycle import ConfirmDeleted, ResizeVolume
@@ -386,3 +390,16 @@ def test_the_number_of_moves_has_an_end(world):
     world.run(c.FinishPoolMove(9, world.task_id))
     assert world.get("db").data_id < 2**63
     assert "1023 moves" in world.move("default").message
+
+
+def test_a_worker_that_died_while_it_measured_a_later_snapshot_does_not_keep_it(world):
+    world.state.raise_log_version(LOG_0_7)
+    world.take("db@measured"), world.take("db@read")
+    world.move()
+    world.run(c.AdvancePoolMove(world.task_id))
+    for name in ("db@a", "db@measured"):
+        world.attach(name, mode=AttachMode.READ_ONLY, holder=world.task.holder)
+    world.attach("db@read", mode=AttachMode.READ_ONLY)
+    names = "db@a", "db@measured", "db@read"
+    results = [world.run(DeleteSnapshot(world.request(), name, 0, False)) for name in names]
+    assert [isinstance(each, Refusal) for each in results] == [True, False, True]
