@@ -60,6 +60,9 @@ _HURRY_SECONDS = 1.5  # covers a lease and a few rounds of elections
 _HURRIED_INTERVAL_SECONDS = 0.1
 # With longer intervals none is left out: metaservers take 5 s without any for an outage.
 _LEFT_OUT_SECONDS_MAX = 2.0
+# Beyond the next heartbeat. It covers an election of the metaservers, and the steps from the end of
+# a copy to the flush that frees its blocks.
+_EXPECT_SPACE_SECONDS = 8.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -311,6 +314,8 @@ class Heartbeats:
         )
         self._reported_refusals += refusals.count
         self._is_crowded = answer.crowded
+        if answer.expects_space:
+            native.expect_space(_EXPECT_SPACE_SECONDS + self._interval_seconds)
         self._seen_mark = answer.mark
         # A reverted store repeats an incarnation, whose reports had higher numbers.
         self._number = max(self._number, answer.report_known)

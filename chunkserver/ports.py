@@ -368,6 +368,10 @@ class NativeStore(Protocol):
         """Returns how many bytes of the headroom the volume may use. 0 seconds close it."""
         ...
 
+    def expect_space(self, seconds: float) -> None:
+        """For so long, writes that find no space are retried instead of failed (R8)."""
+        ...
+
     def take_io_counters(self, counting_ms: int = 0, rows_max: int = 0) -> dict[str, Any]:
         """The fields of the message IoCounters. Waits for the store's thread."""
         ...

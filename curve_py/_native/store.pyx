@@ -247,6 +247,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         void checkpoint()
         ServerStatus status(cbool with_copysets)
         uint64_t mapped_blocks(uint64_t volume)
+        void expect_space(uint64_t duration_ns)
         uint64_t open_headroom(uint64_t volume, uint64_t duration_ns, cbool automatic)
         IoCounters take_io_counters(ByCopyset)
         void scrub(uint64_t bytes_per_second)
@@ -903,6 +904,9 @@ cdef class StoreServer:
         with nogil:
             blocks = node.open_headroom(volume_id, duration_ns, automatic)
         return blocks * _BLOCK_BYTES
+
+    def expect_space(self, double seconds):
+        self._open().expect_space(<uint64_t>(seconds * 1e9))
 
     def take_io_counters(self, uint32_t counting_ms=0, uint32_t rows_max=0):
         cdef StoreNode* node = self._open()

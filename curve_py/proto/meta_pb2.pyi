@@ -785,20 +785,22 @@ class DataRefusals(_message.Message):
     def __init__(self, count: _Optional[int] = ..., peer: _Optional[str] = ..., reason: _Optional[str] = ..., volume_id: _Optional[int] = ..., epoch: _Optional[int] = ...) -> None: ...
 
 class HeartbeatResponse(_message.Message):
-    __slots__ = ("topology_version", "report_known", "hand_overs", "crowded", "mark", "metadata_progress")
+    __slots__ = ("topology_version", "report_known", "hand_overs", "crowded", "mark", "metadata_progress", "expects_space")
     TOPOLOGY_VERSION_FIELD_NUMBER: _ClassVar[int]
     REPORT_KNOWN_FIELD_NUMBER: _ClassVar[int]
     HAND_OVERS_FIELD_NUMBER: _ClassVar[int]
     CROWDED_FIELD_NUMBER: _ClassVar[int]
     MARK_FIELD_NUMBER: _ClassVar[int]
     METADATA_PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    EXPECTS_SPACE_FIELD_NUMBER: _ClassVar[int]
     topology_version: int
     report_known: int
     hand_overs: _containers.RepeatedCompositeFieldContainer[HandOver]
     crowded: bool
     mark: bytes
     metadata_progress: bytes
-    def __init__(self, topology_version: _Optional[int] = ..., report_known: _Optional[int] = ..., hand_overs: _Optional[_Iterable[_Union[HandOver, _Mapping]]] = ..., crowded: _Optional[bool] = ..., mark: _Optional[bytes] = ..., metadata_progress: _Optional[bytes] = ...) -> None: ...
+    expects_space: bool
+    def __init__(self, topology_version: _Optional[int] = ..., report_known: _Optional[int] = ..., hand_overs: _Optional[_Iterable[_Union[HandOver, _Mapping]]] = ..., crowded: _Optional[bool] = ..., mark: _Optional[bytes] = ..., metadata_progress: _Optional[bytes] = ..., expects_space: _Optional[bool] = ...) -> None: ...
 
 class HandOver(_message.Message):
     __slots__ = ("copyset_id", "to_store_id")

@@ -109,6 +109,7 @@ from metaserver.features.status.transfer_metrics import TransferMetrics
 from metaserver.features.status.volume_metrics import VolumeMetrics
 from metaserver.features.transfers.admission import Admission
 from metaserver.features.transfers.needs import Needs
+from metaserver.features.transfers.returning import ReturningSpace
 from metaserver.features.transfers.rpc import TransferCalls
 from metaserver.features.transfers.workers import Workers
 from metaserver.features.trash.duties import TrashKeeper
@@ -221,7 +222,8 @@ def assemble(
     clones = Clones(meta, orders, taker)
     child_worker = ChildWorker(staying, credential)
     workers = Workers(replicator, health, child_worker.start if settings.start_worker else None)
-    admission = Admission(meta, Needs(meta, orders), workers, AbandonPoolMove)
+    returning = ReturningSpace(replicator, health, gateway.ask_for_heartbeat)
+    admission = Admission(meta, Needs(meta, orders), workers, returning, AbandonPoolMove)
     notes = BackupNotes(replicator, settings.incarnation())
     sightings = Sightings(replicator, workers, lambda: notes.incarnation().copied_at_ms)
     security = Security(replicator, health, credential, staying, deliver)

@@ -255,6 +255,7 @@ class Health:
         self.went_on: dict[bytes, frozenset[int]] = {}
         self.stalls = Stalls()
         self.lagging: frozenset[tuple[bytes, int]] = frozenset()  # set by LagWatch
+        self.expecting_space: frozenset[bytes] = frozenset()  # set by ReturningSpace
         self.sync_orders = SyncOrders()
         self.in_maintenance: frozenset[bytes] = (
             frozenset()

@@ -352,6 +352,10 @@ void StoreNode::set_limits(const SyncLimits& limits) {
   state_->thread->call([this, limits] { state_->server->set_limits(limits); });
 }
 
+void StoreNode::expect_space(uint64_t duration_ns) {
+  state_->thread->call([this, duration_ns] { state_->server->expect_space(duration_ns); });
+}
+
 uint64_t StoreNode::access_annex(bool is_write, uint32_t slot, uint64_t offset_bytes,
                                  std::string bytes) {
   const uint64_t ticket = state_->next_ticket++;

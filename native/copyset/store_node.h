@@ -92,6 +92,7 @@ class StoreNode {
   uint64_t write_off(const WriteOffOrder& order);
   void set_limits(const SyncLimits& limits);
   uint64_t open_headroom(VolumeId volume, uint64_t duration_ns, bool automatic);
+  void expect_space(uint64_t duration_ns);
   IoCounters take_io_counters(ByCopyset by);
   uint64_t access_annex(bool is_write, uint32_t slot, uint64_t offset_bytes, std::string bytes);
   void checkpoint();  // soon

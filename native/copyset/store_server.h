@@ -101,6 +101,7 @@ class StoreServer {
   void set_limits(const SyncLimits& limits);
   // Returns how many blocks the volume may take from the headroom (space/headroom.h).
   uint64_t open_headroom(VolumeId volume, uint64_t duration_ns, bool automatic);
+  void expect_space(uint64_t duration_ns);    // space/shortage.h
   IoCounters take_io_counters(ByCopyset by);  // frontend/io_meter.h
   // The annex of the chunk store (chunkstore/annex.cc). A read returns as many bytes as `bytes`
   // has. `done` gets 0 or -errno, as AnnexOp says.

@@ -105,6 +105,29 @@ def test_a_restore_gives_its_space_back_to_a_volume_that_grows(client, volumes, 
     eventually(lambda: used_mib(client) == 100)
 
 
+@pytest.mark.parametrize("copy", ["restore", "move"])
+def test_a_fast_writer_gets_the_space_of_a_copy_and_then_finds_the_pool_full(
+    client, volumes, tmp_path, copy
+):
+    tasks, url = client.transfers(), tmp_path.as_uri()
+    if copy == "restore":
+        tasks.wait(client.backups().create("template@gold", url).task_id)
+        task_id = client.backups().restore("template@gold", "new", url, rate="4MiB").load_id
+    else:
+        volumes.clone("template@gold", "new")
+        client.snapshots().create("new@read")
+        reader = volumes.open("new@read")  # the move copies everything, but cannot switch
+        task_id = volumes.move("new", "fast", wait=False).move_id
+    eventually(lambda: used_mib(client) >= 55)
+    write(client, "vm", 60, first=100)  # this fits only without the copy
+    eventually(lambda: tasks.get(task_id).state == "cancelled")
+    if copy == "move":
+        reader.close()
+        client.snapshots().delete("new@read")
+    with pytest.raises(NoSpaceError):
+        write(client, "vm", 40, first=200)
+
+
 def test_a_load_counts_its_data_and_can_be_cancelled_while_its_volume_is_unused(
     client, volumes, tmp_path
 ):

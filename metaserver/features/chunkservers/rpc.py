@@ -183,6 +183,7 @@ class ChunkserverCalls(Calls):
             mark=self._marks.mark_of(request.store_id),
             metadata_progress=b"" if self._replicator.is_reverted else progress_of(state),
             crowded=len(state.chunkservers) > _CROWDED_ABOVE,
+            expects_space=request.store_id in self._meta.health.expecting_space,
             hand_overs=[
                 pb.HandOver(copyset_id=copyset_id, to_store_id=heir)
                 for copyset_id, heir in self._meta.health.hand_overs(

@@ -142,7 +142,7 @@ class CloneCalls(Calls):
         url = resolved(state, remote).url
         with contextlib.ExitStack() as stack:
             if pool and not self._state.find_volume(wanted.name, 0):
-                admitted = self._admission.admit_load(wanted.name, pool, request.data_bytes)
+                admitted = await self._admission.admit_load(wanted.name, pool, request.data_bytes)
                 stack.enter_context(admitted)
             stack.enter_context(
                 self._backup_notes.starting_restore(url, source.version, wanted.name)

@@ -3,7 +3,8 @@
 A request is refused if its data does not fit beside what accepted work has yet to write. If room
 becomes scarce later, the oldest work that can finish goes on, and other work writes nothing and
 says why. Work that cannot finish ends after PATIENCE_SECONDS, or at once if a store reaches the
-mark and its end frees space. A standby, and a load whose volume has been used, only wait.
+mark and its end frees space. Users' writes wait for that space (returning.py). A standby, and a
+load whose volume has been used, only wait.
 
 The figures are in the leader's memory, and a new leader measures them again. Thread: the asyncio
 loop.
@@ -28,10 +29,12 @@ from metaserver.domain.command import Command
 from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.results import Done
 from metaserver.domain.state import Changes, MetaState
+from metaserver.features.attachments.records import AttachMode
 from metaserver.features.pools.records import Pool
 from metaserver.features.transfers.commands import AbandonTransfer, ReportTransfer, is_disposable
 from metaserver.features.transfers.needs import Needs
 from metaserver.features.transfers.records import Progress, Transfer, TransferKind
+from metaserver.features.transfers.returning import ReturningSpace
 from metaserver.features.transfers.room import Claim, Room, Shortage, choose_to_end
 from metaserver.features.transfers.workers import Turn, Workers
 from metaserver.features.volumes.records import Volume
@@ -46,6 +49,7 @@ _MEASURED_MAX = 500  # of one pool in a pass, the oldest first
 _ESTIMATES_MAX = 16  # in a pass
 _FLUSH_SECONDS = 10.0  # after which the stores' figures have the writes from before a request
 _RETURN_SECONDS = 15.0  # within which the space of ended work is free
+_REQUEST_WAIT_SECONDS = 4.0  # for the space of a deletion; less than one try of the call
 _BLIND_SECONDS = 5.0  # after which a flattening begins without figures
 _SAVE_SECONDS = 5.0
 _FREE_SPACE = "Free space in the pool, or add chunkservers."
@@ -91,6 +95,7 @@ class Admission:
         metaserver: Metaserver,
         needs: Needs,
         workers: Workers,
+        returning: ReturningSpace,
         abandon_move: Callable[[int, int, str, str], Command[Done]],
     ) -> None:
         """`abandon_move` makes its command from a time, a task, a cause and a remedy."""
@@ -98,10 +103,12 @@ class Admission:
         self._replicator = metaserver.replicator
         self._needs = needs
         self._workers = workers
+        self._returning = returning
         self._abandon_move = abandon_move
         self._figures: dict[int, _Figures] = {}  # by key
         self._requests: list[_Request] = []  # that are admitted, and whose call has not returned
         self._elected_at = math.inf
+        self._yielding_pool_ids: set[int] = set()  # in which the end of a copy would free space
         self.flattening_ids: set[int] = set()  # the clones at which the copysets work now
 
     def all(self) -> list[Callable[[], Awaitable[None]]]:
@@ -119,22 +126,24 @@ class Admission:
         self, volume: Volume, pool: Pool
     ) -> contextlib.AbstractContextManager[None]:
         total_bytes = await _or_zero(self._needs.of_move(volume))
-        return self._admit(_Request(TransferKind.MOVE, volume.name, pool.pool_id, total_bytes))
+        return await self._prepare(
+            _Request(TransferKind.MOVE, volume.name, pool.pool_id, total_bytes)
+        )
 
     async def admit_clone(
         self, source: Volume, name: str, pool: Pool
     ) -> contextlib.AbstractContextManager[None]:
         total_bytes = await _or_zero(self._needs.of_copy(source))
-        return self._admit(_Request(TransferKind.LOAD, name, pool.pool_id, total_bytes))
+        return await self._prepare(_Request(TransferKind.LOAD, name, pool.pool_id, total_bytes))
 
-    def admit_load(
+    async def admit_load(
         self, name: str, pool: Pool, data_bytes: int
     ) -> contextlib.AbstractContextManager[None]:
         """Only a backup knows its `data_bytes`. For an image they are 0."""
         request = _Request(TransferKind.LOAD, name, pool.pool_id, data_bytes)
         if data_bytes:
             request = request._replace(way_out=f"{request.way_out} {_TO_FILE}")
-        return self._admit(request)
+        return await self._prepare(request)
 
     async def admit_flattening(self, clone: Volume) -> contextlib.AbstractContextManager[None]:
         figures = _Figures()
@@ -142,7 +151,21 @@ class Admission:
             await self._estimate_flattening(clone, figures)
         left_bytes = max(0, (figures.total_bytes or 0) - figures.written_bytes)
         request = _Request(TransferKind.FLATTEN, clone.name, clone.pool_id, left_bytes, way_out="")
+        return await self._prepare(request)
+
+    async def _prepare(self, request: _Request) -> contextlib.AbstractContextManager[None]:
+        """The stores report the space of a deletion as free only after a flush and a heartbeat."""
+        deadline = clock.monotonic() + _REQUEST_WAIT_SECONDS
+        while clock.monotonic() < deadline and self._is_freeing(request.pool_id):
+            if not self._shortage_of(request):
+                break
+            await asyncio.sleep(_PLAN_PAUSE_SECONDS)
         return self._admit(request)
+
+    def _is_freeing(self, pool_id: int) -> bool:
+        if pool_id not in self._state.pools:
+            return False
+        return clock.monotonic() < self._returning.deleted_at(pool_id) + _RETURN_SECONDS
 
     @contextlib.contextmanager
     def _admit(self, request: _Request) -> Iterator[None]:
@@ -156,7 +179,7 @@ class Admission:
             self._works()  # the new work takes the request's figures
             self._requests.remove(request)
 
-    def _check_fits(self, request: _Request) -> None:
+    def _shortage_of(self, request: _Request) -> Shortage | None:
         works, own = self._works(), (request.kind, request.name)
         others = {(r.kind, r.name): r for r in self._requests if r.pool_id in self._state.pools}
         for key in (own, *((work.kind, work.name) for work in works)):
@@ -164,8 +187,13 @@ class Admission:
         room = Room(self._state, self._meta.health)
         room.share_out(self._claim(w) for w in works if (w.kind, w.name) != own and _is_active(w))
         room.share_out(Claim(0, each.pool_id, each.total_bytes) for each in others.values())
-        if shortage := room.take(Claim(0, request.pool_id, request.total_bytes)):
+        return room.take(Claim(0, request.pool_id, request.total_bytes))
+
+    def _check_fits(self, request: _Request) -> None:
+        if shortage := self._shortage_of(request):
             remedy = _FREE_SPACE
+            if self._is_freeing(request.pool_id):
+                remedy = f"Deleted data may still hold space, so try again shortly. {remedy}"
             if shortage.is_behind:
                 remedy += " Or cancel another task (`curve task list`)."
             remedy = f"{remedy} {request.way_out}".strip()
@@ -244,15 +272,26 @@ class Admission:
         left_bytes = max(0, (total_bytes or 0) - written_bytes)
         if work.kind is TransferKind.LOAD and progress.size_bytes:
             unread_bytes = max(0, progress.size_bytes - progress.done_bytes)
-            if total_bytes is None:  # the rest of an image is taken to be as dense as its start
-                left_bytes = unread_bytes * written_bytes // max(1, progress.done_bytes)
+            if total_bytes is None:
+                left_bytes = max(0, progress.extrapolate(written_bytes) - written_bytes)
             left_bytes = min(left_bytes, unread_bytes)
         if task and task.move and task.move.copied_id in self._state.snapshots.hidden:
             left_bytes = 0  # it has caught up
-        frees_space = work.kind is not TransferKind.FLATTEN and self._can_end(work)
-        # The stores count a write only after their flush.
-        release_bytes = max(written_bytes, min(1, progress.done_bytes)) if frees_space else 0
+        release_bytes = 0
+        if self._end_frees_space(work):  # the stores count a write only after their flush
+            release_bytes = max(written_bytes, min(1, progress.done_bytes))
         return Claim(work.key, work.pool_id, left_bytes, total_bytes is None, release_bytes)
+
+    def _end_frees_space(self, work: _Work) -> bool:
+        return work.kind is not TransferKind.FLATTEN and self._can_end(work)
+
+    def _yielding_pools(self, work: _Work, claim: Claim, turn: Turn) -> Iterator[int]:
+        """The pools in which the work holds space, or is about to, and ends if they fill up."""
+        if claim.release_bytes or (turn.may_write and self._end_frees_space(work)):
+            yield work.pool_id
+        moved = work.volume if work.kind is TransferKind.MOVE else None
+        if moved and any(each.mode is not AttachMode.READ_ONLY for each in moved.attachments):
+            yield moved.pool_id  # for the overwrites behind the move's snapshots
 
     def _can_end(self, work: _Work) -> bool:
         if work.transfer is None or work.kind is TransferKind.MIRROR:
@@ -267,12 +306,14 @@ class Admission:
         async def one_pass() -> Pace:
             for command in self._plan():
                 await self._replicator.submit(command)
+            await self._returning.announce(self._yielding_pool_ids & self._state.pools.keys())
             return on_change(unfinished=bool(self._figures), pause_seconds=self._pause_seconds())
 
         self._figures.clear()
         self._elected_at = clock.monotonic()
         try:
-            await repeat(one_pass, self._replicator.watches.everything())
+            with self._returning.watching():
+                await repeat(one_pass, self._replicator.watches.everything())
         finally:
             self._workers.turns = {}
 
@@ -286,7 +327,7 @@ class Admission:
         room = Room(self._state, self._meta.health)
         shortages = room.share_out(claims[key] for key in works if _is_active(works[key]))
         stuck: dict[int, list[Claim]] = defaultdict(list)  # by pool
-        turns = {}
+        turns, self._yielding_pool_ids = {}, set()
         for key, work in works.items():
             figures = self._figures[key]
             if not _is_active(work) and room.is_at_mark(work.pool_id):
@@ -300,6 +341,7 @@ class Admission:
                 left_bytes = claims[key].left_bytes if _is_active(work) else 2**64
                 stuck[work.pool_id].append(claims[key]._replace(left_bytes=left_bytes))
             turns[key] = self._turn(work, claims[key], shortage, room.is_known(work.pool_id))
+            self._yielding_pool_ids.update(self._yielding_pools(work, claims[key], turns[key]))
         before, self._workers.turns = self._workers.turns, turns
         for key, turn in turns.items():
             was_allowed = key in before and before[key].may_write

@@ -84,6 +84,12 @@ class Progress:
     backup: str = ""
     verdict: str = ""
 
+    def extrapolate(self, written_bytes: int) -> int:
+        """All data of a load's source, if the rest is as dense as its start. 0: not known yet."""
+        if not self.done_bytes:
+            return 0
+        return written_bytes * self.size_bytes // self.done_bytes
+
 
 NO_PROGRESS = Progress()
 

@@ -449,15 +449,11 @@ class Workers:
 
 
 def _in_data(progress: Progress, total_bytes: int) -> Progress:
-    """A load's progress without the holes of its source. Its worker reports a position.
-
-    Without a total, the rest of the source is taken to be as dense as its start.
-    """
+    """A load's progress without the holes of its source. Its worker reports a position."""
     written_bytes = progress.stored_bytes
     if progress.done_bytes and not written_bytes:  # only zeros so far, or a worker of version 0.6.0
         return progress
-    if not total_bytes and progress.done_bytes:
-        total_bytes = written_bytes * progress.size_bytes // progress.done_bytes
+    total_bytes = total_bytes or progress.extrapolate(written_bytes)
     if not total_bytes:
         return replace(progress, stored_bytes=0)
     is_complete = 0 < progress.size_bytes <= progress.done_bytes

@@ -219,6 +219,10 @@ uint64_t StoreServer::open_headroom(VolumeId volume, uint64_t duration_ns, bool 
   return parts_->space.headroom.open(volume, duration_ns, automatic);
 }
 
+void StoreServer::expect_space(uint64_t duration_ns) {
+  parts_->space.shortage.expect_space(duration_ns);
+}
+
 IoCounters StoreServer::take_io_counters(ByCopyset by) {
   return parts_->frontend.take_io_counters(by);
 }

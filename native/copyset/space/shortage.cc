@@ -30,6 +30,7 @@ Shortage::Kind Shortage::of(const Copyset& copyset) const {
   const size_t voters = raft::voters_in(raft.config()), quorum = raft::quorum_of(voters);
   if (CURVE_MUTANT("r8_outage_counts_as_lack") && present < voters) return Kind::kDoubtful;
   if (lacking == 0 || present - lacking >= quorum) return Kind::kPassing;
+  if (store_.now_ns() < expected_until_ns_) return Kind::kDoubtful;
   // A discard may be among the entries that a new leader has inherited.
   const bool may_be_freed = store_.now_ns() < local_.last_freed_ns() + kHeardWithinNs ||
                             raft.term_at(raft.commit()) != raft.term();

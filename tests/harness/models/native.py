@@ -258,6 +258,8 @@ class FakeStore:
     def exchange_marks(self, seen: bytes) -> bytes:
         return b""
 
+    def expect_space(self, seconds: float) -> None: ...
+
     def refusals(self) -> dict[str, Any]:
         return {"count": 0}
 

@@ -23,6 +23,7 @@ from metaserver.features.snapshots.layer_orders import LayerOrders
 from metaserver.features.snapshots.taking import VolumeSnapshots
 from metaserver.features.transfers.admission import Admission
 from metaserver.features.transfers.needs import Needs
+from metaserver.features.transfers.returning import ReturningSpace
 from metaserver.features.transfers.workers import Workers
 from metaserver.service.metaserver import Metaserver
 
@@ -78,7 +79,9 @@ class SnapshotLeader(Leader):
         self.clones = Clones(self.meta, orders, self.taker)
         self.tasks = Workers(self.replicator, self.health, None)
         self.needs = Needs(self.meta, orders)
-        self.admission = Admission(self.meta, self.needs, self.tasks, AbandonPoolMove)
+        self.asked_for_heartbeat = []
+        returning = ReturningSpace(self.replicator, self.health, self._ask_for_heartbeat)
+        self.admission = Admission(self.meta, self.needs, self.tasks, returning, AbandonPoolMove)
         self.replicator.duties += [
             *self.admission.all(),
             *Flattenings(self.meta, orders, self.admission).all(),
@@ -93,6 +96,9 @@ class SnapshotLeader(Leader):
     @property
     def state(self):
         return self.replicator.state
+
+    async def _ask_for_heartbeat(self, store):
+        self.asked_for_heartbeat.append(store.store_id)
 
     def take(self, *names, request_id=b"", seconds=20):
         new = tuple(NewSnapshot(n.split("@")[0], 0, n.split("@")[1]) for n in names)

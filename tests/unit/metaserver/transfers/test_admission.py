@@ -93,7 +93,7 @@ class Site(SnapshotLeader):
         source = Remote("file:///backups"), Content("backup", "db@1", 1 << 30)
         data_bytes = mib * MIB if self.state.log_version >= LOG_0_7 else 0
         command = LoadVolume(self.request(), wanted, *source, data_bytes=data_bytes)
-        with self.admission.admit_load(name, self.state.pool_of_name("q"), mib * MIB):
+        with await self.admission.admit_load(name, self.state.pool_of_name("q"), mib * MIB):
             volume = await self.clones.load(command, 20)
         return self.state.load_of(volume.volume_id).transfer_id
 
@@ -197,6 +197,48 @@ async def test_a_new_leader_knows_the_accepted_work(site):
     await asyncio.sleep(3)
     with pytest.raises(NoSpaceError, match="60 MiB"):
         await site.restore("more", 120)
+
+
+async def test_a_request_waits_for_the_space_of_a_deletion(site):
+    await site.filled("old", 300)
+    site.set_free(50)
+    with pytest.raises(NoSpaceError) as refused:
+        await site.restore("new", 200)
+    assert "Deleted data" not in refused.value.remedy
+    await site.meta.change(DeleteVolume(site.request(), "old", 0, False))
+    with pytest.raises(NoSpaceError) as refused:
+        await site.restore("new", 200)
+    assert "Deleted data" in refused.value.remedy
+    asyncio.get_running_loop().call_later(2, site.set_free, 350)
+    assert await site.restore("new", 200)
+
+
+# --- Space that returns -------------------------------------------------------------------------
+
+
+async def test_stores_expect_space_only_while_a_copy_can_give_it_back(site):
+    await site.template(50, "vm")
+    await site.flatten("vm")
+    await site.restore("claimed", 50, (("kubernetes.claim", "ns/db"),))
+    await asyncio.sleep(2)
+    assert not site.health.expecting_space
+    await site.restore("new", 50)
+    await asyncio.sleep(2)
+    assert site.health.expecting_space == set(STORES)
+    assert sorted(site.asked_for_heartbeat) == sorted(STORES)
+    await site.lead_anew()
+    await eventually_async(lambda: site.health.expecting_space == set(STORES))
+    await site.attach(site.get("new").volume_id)
+    await eventually_async(lambda: not site.health.expecting_space)
+
+
+async def test_stores_expect_space_until_they_have_applied_a_deletion(site):
+    await site.filled("old", 100)
+    site.chunkservers.ill.add(site.get("old").pool_id)
+    await site.meta.change(DeleteVolume(site.request(), "old", 0, False))
+    await eventually_async(lambda: site.health.expecting_space == set(STORES))
+    site.chunkservers.ill.clear()
+    await eventually_async(lambda: not site.health.expecting_space)
 
 
 # --- Scarce room --------------------------------------------------------------------------------
