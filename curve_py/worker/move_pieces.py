@@ -115,7 +115,7 @@ def _runs(bits: int) -> Iterator[tuple[int, int]]:
 
 
 def pieces_of(chunks: Iterable[Chunk], size_bytes: int, *, is_flat: bool) -> Iterator[Piece]:
-    """A flat target has no snapshot, so it may get unchanged data again to save requests."""
+    """A flat target has no twin, so it may get unchanged data again to save requests."""
 
     def ranges(start: int, bits: int) -> list[Range]:
         found = ((start + a * SECTOR_BYTES, start + b * SECTOR_BYTES) for a, b in _runs(bits))

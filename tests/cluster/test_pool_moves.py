@@ -56,6 +56,18 @@ def task_of(client, volume):
     return client.transfers().get(volume.move_id)
 
 
+def steady_bytes(volumes, name):
+    """The stores count a write after its flush, and free a merged layer later."""
+    readings = []
+
+    def read():
+        readings.append(volumes.usage(name).allocated_bytes)
+        time.sleep(0.2)
+        return len(readings) > 15 and len(set(readings[-15:])) == 1 and readings[-1]
+
+    return eventually(read)
+
+
 def test_a_volume_keeps_its_snapshots_and_its_clones_stay_behind(site, client):
     model, volumes = Model(client), client.volumes()
     model.create("db")
@@ -188,15 +200,7 @@ def test_snapshots_keep_their_space_and_their_diffs(client):
     with volumes.open("db", AttachMode.READ_ONLY) as head:
         last_id = snapshots.get("db@last").snapshot_id
         head_changes = int.from_bytes(head.block_status(0, head.size, changed_since=last_id))
-    readings = []
-
-    def steady_bytes():
-        """The stores count a write after its flush, and free a merged layer later."""
-        readings.append(volumes.usage("db").allocated_bytes)
-        time.sleep(0.2)
-        return len(readings) > 10 and len(set(readings[-10:])) == 1 and readings[-1]
-
-    used_bytes, totals = eventually(steady_bytes), set()
+    used_bytes, totals = steady_bytes(volumes, "db"), set()
     for pool in ("fast", "default"):
         task_id = volumes.move("db", pool, wait=False).move_id
         done = client.transfers().wait(task_id, progress=lambda task: totals.add(task.size_bytes))
@@ -208,13 +212,35 @@ def test_snapshots_keep_their_space_and_their_diffs(client):
         for base, name, sector in before - after:
             assert base
             assert before.isdisjoint({(None, base, sector), (None, name, sector)})
-        readings.clear()
-        assert eventually(steady_bytes) <= 1.1 * used_bytes
+        assert steady_bytes(volumes, "db") <= 1.1 * used_bytes
     model.verify()
     with volumes.open("db", AttachMode.READ_ONLY) as head:
         changes = int.from_bytes(head.block_status(0, head.size, changed_since=last_id))
         assert changes
         assert not changes & ~head_changes
+
+
+@pytest.mark.parametrize("has_snapshot", [False, True])
+def test_the_first_copy_keeps_sparse_blocks_packed(client, has_snapshot):
+    model, volumes = Model(client), client.volumes()
+    model.create("db")
+    model.snapshot("db@empty")
+    with volumes.open("db") as volume:
+        for offset in range(0, volume.size, 64 * KIB):
+            model._write(volume, offset, 4 * KIB)
+        data_bytes = volume.size // 16
+    if has_snapshot:
+        model.snapshot("db@sparse")
+    used_bytes = steady_bytes(volumes, "db")
+    model.delete("db@empty")
+    assert steady_bytes(volumes, "db") == used_bytes == 3 * data_bytes  # in three replicas
+
+    for pool in ("fast", "default"):
+        volumes.move("db", pool)
+        assert steady_bytes(volumes, "db") <= 1.1 * used_bytes
+        model.verify()
+    model.scribble("db")
+    model.verify()
 
 
 def test_a_round_of_a_thin_volume_costs_what_has_changed(client, monkeypatch):

@@ -35,7 +35,8 @@ from metaserver.features.transfers.records import (
     TransferKind,
     TransferState,
 )
-from metaserver.features.volumes.records import MOVES_MAX, Volume, data_id, facts_of
+from metaserver.features.volumes.commands.lifecycle import take_volume_id
+from metaserver.features.volumes.records import MOVES_MAX, Volume, data_id, facts_of, plain_id
 
 POOL_MOVES_MAX = 256  # at once, also those that wait for a worker
 COPIED = Touches(ids=("snapshot_id",), task="transfer_id")
@@ -137,7 +138,32 @@ def _begin(state: MetaState, volume: Volume, pool: Pool, at_ms: int) -> None:
     transfer = Transfer(
         transfer_id, TransferKind.MOVE, volume.name, remote, at_ms, volume.volume_id
     )
-    put_move(state, transfer, PoolMove(pool.name, target.volume_id))
+    empty_id = 0
+    if state.log_version >= LOG_0_7:
+        # The stores pack sparse blocks only in a layer with a parent or a child (decision 0030).
+        empty_id = data_id(take_volume_id(state, pool.pool_id), number)
+        _add_snapshot(state, target, empty_id, target.size_bytes, cut_serial(state, hidden=True))
+    put_move(state, transfer, PoolMove(pool.name, target.volume_id, empty_id=empty_id))
+
+
+def _add_snapshot(
+    state: MetaState, target: Volume, stored_id: int, size_bytes: int, serial: int
+) -> None:
+    """Its cut needs no hold, because the worker gets no work until the cut is confirmed."""
+    snapshot = replace(
+        target,
+        volume_id=stored_id,
+        name=f"{target.name}@.{plain_id(stored_id)}",
+        size_bytes=size_bytes,
+        version=serial,
+        fence=NO_EPOCHS,
+        fence_seq=0,
+        fenced_seq=0,
+        attachments=(),
+        snapshot=Snapshot(target.volume_id, serial),
+    )
+    state.put_volume(snapshot)
+    state.lineage.cut(target.volume_id, stored_id)
 
 
 def _at(state: MetaState, transfer_id: int, *steps: PoolMoveStep) -> Transfer:
@@ -193,28 +219,9 @@ def report_copy(state: MetaState, command: ReportCopy) -> Done:
     if offset_bytes == snapshot.size_bytes and snapshot.hidden:
         _end_copy(state, transfer)
     elif offset_bytes == snapshot.size_bytes:
-        _add_twin(state, move, snapshot)
+        twin_id = pool_moves.twin_id(move, snapshot.volume_id)
+        _add_snapshot(state, target, twin_id, snapshot.size_bytes, cut_serial(state))
     return Done(changed=True)
-
-
-def _add_twin(state: MetaState, move: PoolMove, snapshot: Volume) -> None:
-    """Its cut needs no hold, because the worker gets no work until the cut is confirmed."""
-    twin_id, serial = pool_moves.twin_id(move, snapshot.volume_id), cut_serial(state)
-    target = state.volumes[move.target_id]
-    twin = replace(
-        target,
-        volume_id=twin_id,
-        name=f"{target.name}@.{snapshot.volume_id}",
-        size_bytes=snapshot.size_bytes,
-        version=serial,
-        fence=NO_EPOCHS,
-        fence_seq=0,
-        fenced_seq=0,
-        attachments=(),
-        snapshot=Snapshot(target.volume_id, serial),
-    )
-    state.put_volume(twin)
-    state.lineage.cut(target.volume_id, twin_id)
 
 
 def _end_copy(state: MetaState, transfer: Transfer) -> None:
@@ -344,7 +351,9 @@ def switch_pool(state: MetaState, command: SwitchPool) -> Done:
         state.put_deletion(replace(deletion_of(state, snapshot), after=(volume.data_id,)))
         facts = replace(facts_of(snapshot), serial=facts_of(twin).serial)
         _take_place(state, replace(snapshot, snapshot=facts), twin)
-    move = replace(move, step=PoolMoveStep.SWITCHED, copied_id=0, left_id=volume.data_id)
+    move = replace(
+        move, step=PoolMoveStep.SWITCHED, copied_id=0, empty_id=0, left_id=volume.data_id
+    )
     put_move(state, transfer, move)
     return Done(changed=True)
 

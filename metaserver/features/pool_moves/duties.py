@@ -29,7 +29,7 @@ from metaserver.domain.layer_ports import LayerItem, LayerStep
 from metaserver.domain.pool_moves import move_of
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.results import RefusedError
-from metaserver.domain.state import MetaState
+from metaserver.domain.state import Changes, MetaState
 from metaserver.features.attachments.records import AttachMode
 from metaserver.features.pool_moves import commands
 from metaserver.features.pool_moves.obstacles import check_switchable
@@ -85,6 +85,7 @@ class Run:
     held_up_since: float = math.inf
     was_held_up: bool = False  # ever, since the copy of a user's snapshot clears `obstacle`
     accepted_risks: tuple[str, ...] = ()  # that the log cannot hold before version 14
+    has_cut_empty: bool = False  # every copyset has the target's empty snapshot
 
     def hold_up(self, obstacle: CurveError) -> None:
         self.was_held_up = True
@@ -92,6 +93,9 @@ class Run:
 
     def go_on(self) -> None:
         self.obstacle, self.held_up_since = None, math.inf
+
+    def awaits_empty_cut(self, transfer: Transfer) -> bool:
+        return bool(move_of(transfer).empty_id) and not self.has_cut_empty
 
     @property
     def has_worker(self) -> bool:
@@ -194,6 +198,8 @@ class PoolMoves:
             if run.pacing.bandwidth != move.write_bandwidth:
                 limit = commands.LimitMovingVolume(transfer.transfer_id, run.pacing.bandwidth)
                 await self._meta.change(limit)
+            elif run.has_worker and run.awaits_empty_cut(transfer):
+                await self._cut_empty(transfer, run)
             elif not await self._copy_snapshots(transfer, run):
                 await self._catch_up(transfer, run)
 
@@ -261,6 +267,13 @@ class PoolMoves:
             await self._meta.change(commands.AdvancePoolMove(transfer_id, transfer.snapshot_id))
         run.go_on()
         return True
+
+    async def _cut_empty(self, transfer: Transfer, run: Run) -> None:
+        """A new leader repeats the cut, which changes nothing in a copyset that has it."""
+        await self._cut(self._state.volumes[move_of(transfer).empty_id])
+        run.has_cut_empty = True
+        run.go_on()
+        self._replicator.watches.notify(Changes(volumes={transfer.volume_id}))
 
     async def _cut(self, twin: Volume) -> None:
         facts = facts_of(twin)

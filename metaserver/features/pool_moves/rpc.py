@@ -144,6 +144,8 @@ class PoolMoveCalls(Calls):
         had_worker, run.asked_at = run.has_worker, clock.monotonic()
         if not had_worker:
             self._replicator.watches.notify(Changes(volumes={transfer.volume_id}))
+        if run.awaits_empty_cut(transfer):
+            return None
         snapshot, base = volumes.get(transfer.snapshot_id), volumes.get(move.copied_id)
         if snapshot is None or move.offset_bytes >= snapshot.size_bytes:
             return None
@@ -158,7 +160,7 @@ class PoolMoveCalls(Calls):
             load=0.0 if move.write_bandwidth or is_frozen else run.load,
             is_round=facts_of(snapshot).serial > transfer.transfer_id,
             is_last=is_frozen,
-            is_flat=not self._state.lineage.parent_of(move.target_id),
+            is_flat=self._state.lineage.parent_of(move.target_id) == move.empty_id,
             later=() if snapshot.hidden or is_frozen else self._later(transfer),
         )
 

@@ -100,7 +100,7 @@ class PoolMoveStep(StrEnum):
     SWITCHED = "switched"  # the volume is in its new pool, and waits for its deletion in the old
 
 
-@since(LOG_0_7, "accepted_risks")
+@since(LOG_0_7, "accepted_risks", "empty_id")
 @dataclass(frozen=True, slots=True)
 class PoolMove:
     """How far a volume has come on its way to another pool (domain/pool_moves.py)."""
@@ -114,6 +114,7 @@ class PoolMove:
     write_bandwidth: int = 0  # not 0: a limit for the volume's clients
     left_id: int = 0  # after the switch: the volume's data id in its old pool
     accepted_risks: tuple[str, ...] = ()  # as the leader has worded them
+    empty_id: int = 0  # until the switch: the empty snapshot below the target's first copy
 
 
 @since(LOG_0_7, "data_bytes")
@@ -147,7 +148,8 @@ class Transfer:
         """The volumes and snapshots that it needs; 0 stands for the metadata."""
         if self.kind is TransferKind.MIRROR:
             return set()
-        others = (self.move.target_id, self.move.copied_id) if self.move else ()
+        move = self.move
+        others = (move.target_id, move.copied_id, move.empty_id) if move else ()
         return {self.volume_id, *filter(None, (self.snapshot_id, *others))}
 
     @property

@@ -7,7 +7,6 @@ holds. Diffs are exact at once.
 from __future__ import annotations
 
 import itertools
-from collections import Counter
 
 from cluster.seams.content import BLOCK, areas
 from cluster.seams.registry import WAIT_SECONDS
@@ -17,7 +16,6 @@ from curve_py.types import SECTOR_BYTES
 
 _GROWTH_MAX = 1.1
 _SLACK_BYTES = BLOCK
-_PACKED_SECTORS_MAX = 4
 _REPORT_SLACK_BYTES = 4 * BLOCK  # schedules keep changing the stores' maps between two reports
 
 
@@ -34,11 +32,6 @@ class Footprint:
         contents = (each.content for each in (volume, *snapshots))
         data_bytes = SECTOR_BYTES * len({each for c in contents for each in _sectors(c).items()})
         self._former_bytes = max(used_bytes + volume.inherited_bytes, data_bytes)
-        # The copy of the oldest snapshot takes whole blocks (decision 0042).
-        oldest = [(*snapshots, volume)[0].content]
-        if volume.was_scheduled:
-            oldest += [volume.content, *(content for content, _ in volume.history)]
-        self._unpacked_bytes = BLOCK * len({each for c in oldest for each in _sparse_blocks(c)})
         self._written_bytes = volume.written_bytes
 
     def assert_is_kept(self):
@@ -57,7 +50,7 @@ class Footprint:
         if self._is_estimate:
             world.note("a copyset of its old pool was not counted")
             return
-        new_bytes = volume.written_bytes - self._written_bytes + self._unpacked_bytes
+        new_bytes = volume.written_bytes - self._written_bytes
         limit_bytes = int(_GROWTH_MAX * self._former_bytes) + new_bytes + _SLACK_BYTES
         used_bytes = eventually(
             lambda: self._space()[0],
@@ -96,12 +89,6 @@ def _sectors(content):
         for at in range(0, BLOCK, SECTOR_BYTES)
         if any(sector := block[at : at + SECTOR_BYTES])
     }
-
-
-def _sparse_blocks(content):
-    """The offsets of the blocks that a store may have packed."""
-    counts = Counter(offset - offset % BLOCK for offset in _sectors(content))
-    return [offset for offset, count in counts.items() if count <= _PACKED_SECTORS_MAX]
 
 
 def space_faults(world, pool):

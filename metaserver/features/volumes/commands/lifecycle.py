@@ -83,7 +83,7 @@ def create_volume(state: MetaState, command: CreateVolume) -> Volume:
             ),
         )
     quotas.check_fits(state, pool, command.size_bytes)
-    volume_id = _take_volume_id(state, pool.pool_id)
+    volume_id = take_volume_id(state, pool.pool_id)
     volume = Volume(
         volume_id=volume_id,
         name=command.name,
@@ -115,7 +115,7 @@ def new_relative(state: MetaState, of: Volume, at_ms: int) -> Volume:
     names it, and puts it into the state.
     """
     return Volume(
-        volume_id=_take_volume_id(state, of.pool_id),
+        volume_id=take_volume_id(state, of.pool_id),
         name="",
         pool_id=of.pool_id,
         size_bytes=of.size_bytes,
@@ -137,7 +137,7 @@ def new_relative(state: MetaState, of: Volume, at_ms: int) -> Volume:
     )
 
 
-def _take_volume_id(state: MetaState, pool_id: int) -> int:
+def take_volume_id(state: MetaState, pool_id: int) -> int:
     ids = state.volume_ids.get(pool_id)
     if ids is None:
         state.counters.next_volume_id += 1

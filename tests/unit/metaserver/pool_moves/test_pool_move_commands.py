@@ -13,6 +13,7 @@ from curve_py.access.key import Role
 from metaserver.domain import pool_moves, transfers
 from metaserver.domain.log_version import LOG_0_6, LOG_0_7
 from metaserver.domain.results import Postponed, Refusal
+from metaserver.domain.serials import is_hidden_serial
 from metaserver.domain.state_file import restore
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.attachments.commands.attaching import ConfirmFenced, DetachVolume
@@ -24,6 +25,7 @@ from metaserver.features.pools.records import PoolSettings
 from metaserver.features.snapshots.commands.snapshots import (
     BeginSnapshots,
     DeleteSnapshot,
+    DiscardHidden,
     NewSnapshot,
 )
 from metaserver.features.transfers.commands import CancelTransfer, ReportTransfer
@@ -270,6 +272,33 @@ def test_a_snapshot_that_a_rollback_left_aside_stays_aside(world, version, paren
     assert world.switch().changed
     assert world.state.lineage.parent_of(world.get("db@b").volume_id) == world.get(parent).volume_id
     assert world.get("db").branch is None
+
+
+@pytest.mark.parametrize("is_cancelled", [False, True])
+def test_the_empty_snapshot_below_the_target_lasts_as_long_as_the_copy(world, is_cancelled):
+    state = world.state
+    state.raise_log_version(LOG_0_7)
+    world.move()
+    empty_id = world.task.move.empty_id
+    assert state.lineage.parent_of(world.task.move.target_id) == empty_id != 0
+    assert is_hidden_serial(state.volumes[empty_id].snapshot.serial)
+    assert not world.run(DiscardHidden(empty_id)).changed
+    stored = snapshot(state)
+    assert snapshot(restore([stored])) == stored
+    world.copy_snapshots()
+    if is_cancelled:
+        target_id = world.task.move.target_id
+        world.cancel()
+        assert empty_id in state.deletions[target_id].after
+    else:
+        world.freeze()
+        world.fence()
+        world.copy_round()
+        assert world.switch().changed
+    assert empty_id in state.deletions
+    assert [each.layer_id for each in state.lineage.ancestors(world.id)] == [
+        world.get("db@a").volume_id
+    ]
 
 
 def test_the_target_does_not_go_back_beyond_a_deleted_fork(world):

@@ -17,6 +17,7 @@ from curve_py.errors import CurveError
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.records.transfers import transfer_info
 from curve_py.worker.giving_way import Resting
+from metaserver.domain.layer_ports import LayerStep
 from metaserver.domain.log_version import LOG_0_6, LOG_0_7
 from metaserver.domain.pool_moves import snapshots_of
 from metaserver.features.pool_moves.commands import MoveVolume
@@ -154,3 +155,15 @@ async def test_small_rounds_that_take_long_freeze_nothing(site):
     site.lag_seconds = 2.5
     assert not await site.move(4096, seconds=45)
     assert (site.freezes, any(site.shown)) == (0, False)
+
+
+async def test_no_copy_begins_before_every_copyset_has_the_empty_snapshot(site):
+    await site.take("db@a")
+    site.written_at[site.state.find_volume("db@a", 0).volume_id] = MIB
+    site.layers.failures = [LayerStep.CUT] * 1000
+    assert not await site.move(MIB, seconds=10)
+    assert site.task.snapshot_id
+    assert not site.task.move.offset_bytes
+
+    site.layers.failures = []
+    assert await site.move(MIB)
