@@ -17,14 +17,14 @@ from chunkserver.ports import CopysetsDone, IdOrder, VolumePart
 from chunkserver.report import leaders, report_for_people
 from chunkserver.space_count import count_space
 from chunkserver.store import Store
+from curve_py.base.types import CONDITION_VOLUMES_MAX, PROTOCOL_VERSION, TRACE_MS_MAX, uuid_text
 from curve_py.errors import ConflictError, InvalidError, UnavailableError, UnsupportedError
+from curve_py.parsing.addresses import check_numeric_address
 from curve_py.proto import chunkserver_pb2 as pb
 from curve_py.proto import common_pb2
 from curve_py.proto.activity_pb2 import IoCounters, TakeIoCountersRequest
 from curve_py.proto.chunkserver_pb2_grpc import ChunkserverAdminServicer
 from curve_py.records.by_name import message_from
-from curve_py.types import CONDITION_VOLUMES_MAX, PROTOCOL_VERSION, TRACE_MS_MAX, uuid_text
-from curve_py.volume_map import check_numeric_address
 
 _WRITE_OFF_STEPS = {
     pb.WRITE_OFF_STEP_HOLD: "hold",

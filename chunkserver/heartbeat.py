@@ -31,8 +31,9 @@ from chunkserver.report import store_features, store_report
 from chunkserver.scrub_deadline import ScrubDeadline
 from chunkserver.scrub_findings import ScrubFindings
 from chunkserver.store import Store
-from curve_py import clock, supervisor
-from curve_py.backoff import jittered
+from curve_py.base import clock, supervisor
+from curve_py.base.backoff import jittered
+from curve_py.base.version import VERSION
 from curve_py.errors import (
     CurveError,
     CurveTimeoutError,
@@ -46,7 +47,6 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.common_pb2 import STANDING_COPY
 from curve_py.service.http import Health
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.version import VERSION
 
 _log = logging.getLogger(__name__)
 _CALL_SECONDS = 2.0

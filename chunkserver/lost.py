@@ -20,13 +20,13 @@ from chunkserver.devices import open_uncached
 from chunkserver.ports import NativeStore
 from chunkserver.settings import ChunkserverSettings
 from curve_py.access.credential import Credential
+from curve_py.base.files import write_durably
+from curve_py.base.types import uuid_bytes, uuid_text
 from curve_py.errors import CorruptError, CurveError, FencedError
-from curve_py.files import write_durably
 from curve_py.linux.signatures import ANCHOR_MAGIC, COPY_OFFSETS, SUPERBLOCK_MAGIC
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import MetaClient
-from curve_py.types import uuid_bytes, uuid_text
 
 _log = logging.getLogger(__name__)
 

@@ -29,11 +29,12 @@ from chunkserver.reopening import ChunkserverFiles
 from chunkserver.scrub_deadline import ScrubDeadline
 from chunkserver.settings import ChunkserverSettings
 from chunkserver.store import Store, format_store, open_store, was_complete
-from curve_py import supervisor
 from curve_py.access.credential import Credential
-from curve_py.addresses import numeric_address
+from curve_py.base import supervisor
+from curve_py.base.types import uuid_text
 from curve_py.errors import ConfigError, CorruptError, CurveError, ExistsError, FencedError
 from curve_py.linux.copy_on_write import is_copied_by_btrfs
+from curve_py.parsing.addresses import numeric_address, split_address
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.access_pb2_grpc import (
     add_KeyringServiceServicer_to_server,
@@ -50,8 +51,6 @@ from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.service.reopening import Reopener
 from curve_py.service.server import GRACE_SECONDS, listen, make_server
 from curve_py.service.structured_log import set_up_logging
-from curve_py.types import uuid_text
-from curve_py.volume_map import split_address
 
 PROGRAM = "curve-chunkserver"
 _OWN_NAME_LOOPBACK = "127.0.1.1:"  # what /etc/hosts of Debian gives for the machine's own name

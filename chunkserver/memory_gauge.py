@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.proto import common_pb2 as pb
 from curve_py.rules.store_memory import CHECKSUM_CACHE_BYTES, memory_needed_bytes
 from curve_py.service.memory_limits import memory_limits, used_memory_bytes

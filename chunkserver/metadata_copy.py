@@ -17,9 +17,9 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from chunkserver.ports import AnnexDone
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import METADATA_STAMP_BYTES, SECTOR_BYTES, metadata_record_bytes
 from curve_py.errors import ConflictError, InvalidError, NoSpaceError, UnavailableError
-from curve_py.types import METADATA_STAMP_BYTES, SECTOR_BYTES, metadata_record_bytes
 
 _MAGIC = b"CVMCOPY1"
 _SEAL = struct.Struct("<8sI")  # magic, CRC of the rest

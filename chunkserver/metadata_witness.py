@@ -12,8 +12,8 @@ import logging
 import zlib
 from pathlib import Path
 
-from curve_py import supervisor
-from curve_py.files import write_durably
+from curve_py.base import supervisor
+from curve_py.base.files import write_durably
 
 _log = logging.getLogger(__name__)
 

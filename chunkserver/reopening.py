@@ -20,8 +20,8 @@ from chunkserver.native import extension
 from chunkserver.ports import NativeStore
 from chunkserver.settings import ChunkserverSettings
 from chunkserver.store import open_store
-from curve_py import clock, supervisor
 from curve_py.access.credential import Credential
+from curve_py.base import clock, supervisor
 from curve_py.errors import ConflictError, CurveError, UnavailableError
 from curve_py.proto.meta_pb2 import ReportDiskFaultRequest
 from curve_py.service.disk_watch import WatchedFile

@@ -8,7 +8,7 @@ A NativeStatus has these keys, `copysets` apart from the rest (ids are UUIDs: 16
               contradicted, used_bytes, sync_bytes_done, sync_bytes_total, blocked_ms,
               peers: [{store_id, lag_entries, role (voter, learner), active, syncing}]}],
   io_path: how the data reaches the disk (file, block, nvme-passthrough),
-  features_supported, features_enabled: masks (curve_py/features.py),
+  features_supported, features_enabled: masks (curve_py/base/features.py),
   failure: a sentence when the store is out of service, else "",
   reverted_at_ms: when the store was last found in an earlier state (R19), else 0,
   unfitness: the fields of the message Unfitness; `cause` is "" while the store is fit to lead,

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from chunkserver.store_options import StoreOptions
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.proto import common_pb2 as pb
 
 # The store looks only once a minute whether a pass is due, also after a start or a late pass.

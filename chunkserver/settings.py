@@ -12,6 +12,7 @@ from typing import Annotated, Literal
 from pydantic import BeforeValidator, Field, field_validator, model_validator
 
 from chunkserver.store_options import parse_store_options
+from curve_py.base.types import LOG_BYTES_MAX, NODE_CHARACTERS_MAX, log_bytes
 from curve_py.errors import InvalidError
 from curve_py.rules.pool_settings import parse_disk_class
 from curve_py.service.config import (
@@ -25,7 +26,6 @@ from curve_py.service.config import (
     UserPath,
     Uuid,
 )
-from curve_py.types import LOG_BYTES_MAX, NODE_CHARACTERS_MAX, log_bytes
 
 _MIB = 1024**2
 _GIB = 1024**3

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from operator import add
 
 from chunkserver.store import Store
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.proto import chunkserver_pb2 as pb
 
 _SECONDS = 1.0  # after which no further copyset is begun

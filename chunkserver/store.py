@@ -38,6 +38,8 @@ from chunkserver.ports import (
 from chunkserver.settings import ChunkserverSettings
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Keyring
+from curve_py.base.files import make_private
+from curve_py.base.types import BLOCK_BYTES, LOG_BYTES_MAX, new_uuid
 from curve_py.errors import (
     BusyError,
     ConfigError,
@@ -47,11 +49,9 @@ from curve_py.errors import (
     NotFoundError,
     UnavailableError,
 )
-from curve_py.files import make_private
 from curve_py.linux.copy_on_write import copy_on_write_warning
+from curve_py.parsing.sizes import format_size
 from curve_py.service.native_events import NativeEvents
-from curve_py.sizes import format_size
-from curve_py.types import BLOCK_BYTES, LOG_BYTES_MAX, new_uuid
 
 # The limits of native/chunkstore/layout.cc and native/wal/wal.cc.
 _DATA_BYTES_MIN = 16 * 1024**2

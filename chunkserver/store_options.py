@@ -11,9 +11,9 @@ from typing import Annotated, Any
 
 from pydantic import BaseModel, ConfigDict, Field, field_validator, model_validator
 
+from curve_py.parsing.sizes import format_size
 from curve_py.rules.store_memory import CHECKSUM_CACHE_BYTES, CHECKSUM_CACHE_BYTES_MIN
 from curve_py.service.config import BytesPerSecond, SizeBytes
-from curve_py.sizes import format_size
 
 Count = Annotated[int, Field(ge=0, lt=2**32)]
 

@@ -43,13 +43,13 @@ from csi_driver.proto.csi_pb2_grpc import (
 )
 from csi_driver.server import Funnel, listen, make_server
 from csi_driver.settings import CsiSettings
-from curve_py import supervisor
 from curve_py.access.credential import Credential
 from curve_py.access.key import Role
+from curve_py.base import supervisor
 from curve_py.client.agent import AsyncAgentClient
 from curve_py.client.async_cluster import AsyncCluster
+from curve_py.client.login.renewal import keep_refreshed
 from curve_py.errors import CurveError, InternalError
-from curve_py.login.renewal import keep_refreshed
 from curve_py.service.config import load_settings
 from curve_py.service.http import Health, HttpPort
 from curve_py.service.instance import Instance, Service

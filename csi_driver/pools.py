@@ -8,10 +8,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from csi_driver.failures import invalid, unavailable
+from curve_py.base.types import volume_uuid
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.space import free_bytes
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.types import volume_uuid
 
 DEFAULT_POOL = "default"
 

@@ -21,8 +21,8 @@ import grpc.aio
 from prometheus_client import CollectorRegistry
 
 from csi_driver.failures import CsiError, of_curve_error
+from curve_py.base.host_errors import explain, host_error
 from curve_py.errors import CurveError
-from curve_py.host_errors import explain, host_error
 from curve_py.service.connection_options import SERVER_OPTIONS
 from curve_py.service.rpc_metrics import RpcMetrics
 from curve_py.service.server import listen_unix

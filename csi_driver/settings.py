@@ -11,8 +11,8 @@ from typing import Literal
 
 from pydantic import Field, field_validator, model_validator
 
+from curve_py.base.types import NODE_CHARACTERS_MAX
 from curve_py.service.config import Addresses, ServiceSettings, UserPath
-from curve_py.types import NODE_CHARACTERS_MAX
 
 _NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?")
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 
 
 class ErrorKind(StrEnum):

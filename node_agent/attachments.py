@@ -11,10 +11,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from curve_py.backoff import Backoff
+from curve_py.base.backoff import Backoff
+from curve_py.base.command_text import command_text
 from curve_py.client import AsyncCluster, AsyncVolume, AttachMode
 from curve_py.client.core.attachment import DETACH_SECONDS, attach_request
-from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, CurveError, FencedError, NotFoundError
 from curve_py.proto import agent_pb2, meta_pb2
 from curve_py.records.volumes import VolumeInfo, volume_info

@@ -16,8 +16,8 @@ import os
 import re
 from pathlib import Path
 
+from curve_py.base.files import write_durably
 from curve_py.errors import ConflictError, CurveError
-from curve_py.files import write_durably
 from curve_py.linux.programs import run_program
 from curve_py.linux.read_ahead import is_sysfs_writable
 from node_agent import partitions

@@ -22,8 +22,10 @@ from dataclasses import replace
 from typing import Any
 from weakref import WeakValueDictionary
 
-from curve_py import supervisor
-from curve_py.backoff import Backoff
+from curve_py.base import supervisor
+from curve_py.base.backoff import Backoff
+from curve_py.base.host_errors import explain, host_error_in
+from curve_py.base.types import ENCRYPTED_LABEL
 from curve_py.client import AsyncCluster, AsyncVolume
 from curve_py.client.core.attachment import Attached
 from curve_py.client.core.calls import Operation, run_async
@@ -41,13 +43,11 @@ from curve_py.errors import (
     UnsupportedError,
 )
 from curve_py.host.doctor import choose
-from curve_py.host_errors import explain, host_error_in
 from curve_py.linux.read_ahead import parse_read_ahead, read_ahead_of, set_read_ahead
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto import meta_pb2
 from curve_py.records.volumes import VolumeInfo
 from curve_py.rules.encryption import encrypted_refusal
-from curve_py.types import ENCRYPTED_LABEL
 from node_agent import partitions
 from node_agent.attachments import Attachments
 from node_agent.fuse_kind import FuseKind

@@ -11,8 +11,8 @@ import contextlib
 import json
 import os
 
-from curve_py.backoff import jittered
-from curve_py.discovery.host_layout import Layout
+from curve_py.base.backoff import jittered
+from curve_py.client.discovery.host_layout import Layout
 from curve_py.errors import CurveError
 from curve_py.host.record import HostRecord
 from curve_py.linux.programs import run_program

@@ -13,8 +13,8 @@ import secrets
 from dataclasses import dataclass
 from pathlib import Path
 
+from curve_py.base.files import write_durably
 from curve_py.client import AttachmentInfo
-from curve_py.files import write_durably
 
 _HOLDER_CHARACTERS_MAX = 128
 _OLDER = "older"

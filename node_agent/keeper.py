@@ -139,9 +139,11 @@ def keep(arguments: Sequence[str]) -> int:
     )
     given = parser.parse_args(arguments)
     flags = [word.partition("=")[0] for word in arguments if word.startswith("--")]
-    if len(set(flags)) < len(flags):  # as curve_py/arguments.py, which is not loaded here
+    if len(set(flags)) < len(flags):  # as curve_py/parsing/arguments.py, which is not loaded here
         parser.error("An option is given several times. Give it once.")
-    if not os.path.lexists(given.keep):  # as curve_py/user_files.py, which is not loaded here
+    if not os.path.lexists(
+        given.keep
+    ):  # as curve_py/parsing/user_files.py, which is not loaded here
         given.keep = Path(os.path.expanduser(given.keep))
     signals, held = Signals(), Descriptors()
     try:

@@ -15,14 +15,14 @@ import logging
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
-from curve_py import supervisor
 from curve_py.access.credential import Credential
 from curve_py.access.key import Key
-from curve_py.backoff import jittered
-from curve_py.command_text import command_text
+from curve_py.base import supervisor
+from curve_py.base.backoff import jittered
+from curve_py.base.command_text import command_text
+from curve_py.base.files import sync_folder, write_durably
+from curve_py.base.host_errors import explain
 from curve_py.errors import ConflictError, CurveError, InvalidError, NotFoundError
-from curve_py.files import sync_folder, write_durably
-from curve_py.host_errors import explain
 from curve_py.linux.read_ahead import parse_read_ahead
 from curve_py.proto import agent_pb2 as pb
 from node_agent.device_links import DeviceLinks, may_collide

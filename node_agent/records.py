@@ -15,9 +15,9 @@ from collections.abc import Collection
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from curve_py.base.files import sync_folder, write_durably
+from curve_py.base.host_errors import explain
 from curve_py.errors import ConflictError
-from curve_py.files import sync_folder, write_durably
-from curve_py.host_errors import explain
 
 _log = logging.getLogger(__name__)
 _UNREAD_REMEDY = (

@@ -10,10 +10,10 @@ from __future__ import annotations
 import asyncio
 import os
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from curve_py.errors import BusyError, ConflictError, CurveTimeoutError
 from curve_py.linux.device_users import describe_users
-from curve_py.luks.mappings import find_mappings
+from curve_py.linux.luks.mappings import find_mappings
 from curve_py.proto import agent_pb2 as pb
 from node_agent.served import Served
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
+from curve_py.base.version import VERSION
 from curve_py.host.doctor import examine
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto.agent_pb2_grpc import NodeAgentServicer
-from curve_py.version import VERSION
 from node_agent.devices import Devices
 from node_agent.handover import Holder
 from node_agent.persistence import Persistence

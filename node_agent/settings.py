@@ -11,10 +11,10 @@ from typing import Annotated, Literal
 
 from pydantic import BeforeValidator, Field, IPvAnyAddress, model_validator
 
-from curve_py.discovery.place import given_place
+from curve_py.base.types import NODE_CHARACTERS_MAX
+from curve_py.client.discovery.place import given_place
 from curve_py.linux.read_ahead import parse_read_ahead
 from curve_py.service.config import Addresses, ServiceSettings, UserPath, for_pydantic
-from curve_py.types import NODE_CHARACTERS_MAX
 from node_agent.device_links import SYSTEM_FOLDER
 from node_agent.io_threads import THREADS_MAX
 

@@ -17,11 +17,11 @@ import time
 
 from google.protobuf.message import DecodeError
 
-from curve_py import supervisor
-from curve_py.addresses import source_address
-from curve_py.backoff import jittered
+from curve_py.base import supervisor
+from curve_py.base.backoff import jittered
+from curve_py.base.host_errors import explain
 from curve_py.errors import CurveError, CurveTimeoutError, NotFoundError, UnsupportedError
-from curve_py.host_errors import explain
+from curve_py.parsing.addresses import source_address
 from curve_py.proto import agent_pb2
 from curve_py.proto import share_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient

@@ -12,13 +12,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import islice
 
-from curve_py import clock
-from curve_py.backoff import Backoff
+from curve_py.base import clock
+from curve_py.base.backoff import Backoff
+from curve_py.base.types import DEVICE_TROUBLES_MAX
 from curve_py.errors import CurveError
 from curve_py.proto import agent_pb2
 from curve_py.proto.health_pb2 import DeviceTrouble, ReportDevicesRequest
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.types import DEVICE_TROUBLES_MAX
 from node_agent.devices import Devices
 from node_agent.identity import Identity
 from node_agent.persistence import Persistence

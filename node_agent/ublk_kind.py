@@ -24,7 +24,8 @@ from dataclasses import replace
 from pathlib import Path
 from weakref import WeakValueDictionary
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.host_errors import host_error
 from curve_py.client.core.native import VolumeNode
 from curve_py.errors import (
     BusyError,
@@ -34,7 +35,6 @@ from curve_py.errors import (
     UnsupportedError,
 )
 from curve_py.host.doctor import probe_ublk
-from curve_py.host_errors import host_error
 from curve_py.linux import block_device, kernel_ublk
 from curve_py.linux.device_users import unused_command
 from curve_py.linux.kernel_ublk import Feature, block_entry, character_entry

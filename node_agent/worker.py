@@ -21,15 +21,15 @@ from typing import NoReturn
 import grpc
 from prometheus_client import CollectorRegistry
 
-from curve_py import supervisor
 from curve_py.access.credential import Credential
 from curve_py.access.key import Role
+from curve_py.base import supervisor
+from curve_py.base.host_errors import explain, host_error
 from curve_py.client import AsyncCluster
+from curve_py.client.login.pod import Login
+from curve_py.client.login.renewal import keep_refreshed
 from curve_py.errors import ConflictError, CurveError
 from curve_py.host.doctor import choose
-from curve_py.host_errors import explain, host_error
-from curve_py.login.pod import Login
-from curve_py.login.renewal import keep_refreshed
 from curve_py.proto.agent_pb2_grpc import add_NodeAgentServicer_to_server
 from curve_py.service import memory
 from curve_py.service.config import load_settings

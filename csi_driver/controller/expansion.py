@@ -6,12 +6,12 @@ from csi_driver.failures import out_of_range
 from csi_driver.pools import Pools
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.request.capacity import grown_size, with_header
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from curve_py.errors import ConflictError, NoSpaceError
+from curve_py.parsing.sizes import format_size
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.share_pb2 import Share
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.sizes import format_size
 
 SLIP_FACTOR = 64  # times the capacity of the pool
 

@@ -15,7 +15,7 @@ from csi_driver.request.handle import Handle, ShareHandle, Transport
 from csi_driver.request.parameters import parse_transport
 from csi_driver.request.volume_request import content_source_of, context_of
 from csi_driver.share_records import describe_share, find_share
-from curve_py.luks.header import LABEL, LABEL_VALUE
+from curve_py.linux.luks.header import LABEL, LABEL_VALUE
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
 

@@ -18,12 +18,12 @@ from csi_driver.request.volume_request import pool_of_zones
 from curve_py.client.core.calls import run_async
 from curve_py.client.transfers import operations as transfers
 from curve_py.errors import ConflictError, NoSpaceError, NotFoundError
+from curve_py.parsing.sizes import format_size
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.transfer_pb2 import MoveVolumeRequest
 from curve_py.records.transfers import TransferInfo
 from curve_py.rules.pool_settings import ACCEPT_RISK
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.sizes import format_size
 
 _ACCEPT_RISK = 'To accept that, use a VolumeAttributesClass that also has acceptRisk: "true".'
 

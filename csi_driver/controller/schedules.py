@@ -11,9 +11,9 @@ from csi_driver.controller.backups import transfers
 from csi_driver.controller.snapshots.records import delete_snapshot, list_snapshots
 from csi_driver.request.handle import parse_handle, parse_share_handle
 from csi_driver.request.schedule_parameters import DELETED_WITH_VOLUME, Schedules
+from curve_py.base.types import POLICY_MARK
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.types import POLICY_MARK
 
 
 async def set_schedules(client: AsyncMetaClient, volume_id: int, schedules: Schedules) -> None:

@@ -34,8 +34,8 @@ from csi_driver.share_records import (
     need_share,
     wait_for_share,
 )
+from curve_py.base.command_text import command_text
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.command_text import command_text
 from curve_py.errors import ExistsError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import share_pb2 as pb

@@ -26,10 +26,10 @@ from csi_driver.mounter import checkers, commands, luks, nfs, nvme
 from csi_driver.mounter.nvme_table import read_subsystems
 from csi_driver.mounter.process import LENGTH
 from csi_driver.mounter.programs import CHECK_SECONDS, LONG_SECONDS, QUICK_SECONDS
-from curve_py import supervisor
+from curve_py.base import supervisor
 from curve_py.linux import read_ahead
+from curve_py.linux.luks.mappings import find_mappings
 from curve_py.linux.mount_table import Mount, mounts_at, parse_mount_table
-from curve_py.luks.mappings import find_mappings
 
 _LOOK_SECONDS = 10.0
 _ANSWER_SECONDS = 5.0  # for a command to report that its program has run out of time

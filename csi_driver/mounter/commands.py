@@ -27,11 +27,11 @@ from csi_driver.mounter.programs import (
     run,
     summary,
 )
+from curve_py.base.types import BLOCK_BYTES, SECTOR_BYTES
 from curve_py.linux import kernel_ublk
 from curve_py.linux.device_users import describe_users
+from curve_py.linux.luks.mappings import is_mapping
 from curve_py.linux.mount_table import lines_mentioning, parse_mount_table
-from curve_py.luks.mappings import is_mapping
-from curve_py.types import BLOCK_BYTES, SECTOR_BYTES
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _MNT_DETACH, _UMOUNT_NOFOLLOW = 2, 8

@@ -19,9 +19,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from csi_driver.mounter.programs import CommandError, device_bytes, run, summary
-from curve_py.luks.mappings import is_mapping
-from curve_py.sizes import format_size
-from curve_py.types import BLOCK_BYTES
+from curve_py.base.types import BLOCK_BYTES
+from curve_py.linux.luks.mappings import is_mapping
+from curve_py.parsing.sizes import format_size
 
 _MIB = 1 << 20
 _GROUP_BYTES = 128 * _MIB  # with blocks of 4 KiB

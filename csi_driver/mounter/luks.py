@@ -1,4 +1,4 @@
-"""The mount helper's commands for encrypted volumes, which curve_py/luks carries out.
+"""The mount helper's commands for encrypted volumes, which curve_py/linux/luks carries out.
 
 A passphrase arrives on the helper's private socket. Every call blocks; any thread.
 """
@@ -10,8 +10,8 @@ from collections.abc import Iterator
 
 from csi_driver.mounter.programs import CommandError
 from curve_py.errors import CurveError, ErrorKind
-from curve_py.luks import mappings
-from curve_py.luks.passphrase import Passphrase
+from curve_py.linux.luks import mappings
+from curve_py.linux.luks.passphrase import Passphrase
 
 _KINDS = {
     ErrorKind.BUSY: "busy",

@@ -17,7 +17,7 @@ from pathlib import Path
 from csi_driver.mounter.nvme_table import Controller
 from csi_driver.mounter.programs import QUICK_SECONDS, CommandError, run
 from curve_py.linux.distribution import install_remedy
-from curve_py.nvme import RECONNECT_OPTIONS
+from curve_py.records.nvme import RECONNECT_OPTIONS
 
 _MODULES = Path("/sys/module")
 _CONTROLLERS = Path("/sys/class/nvme")

@@ -24,8 +24,8 @@ from typing import Any
 # Loaded now, because an upgrade may replace the files before a request names them.
 from csi_driver.mounter import checkers, commands, luks, nfs, nvme  # noqa: F401
 from csi_driver.mounter.programs import CommandError
+from curve_py.base.host_errors import host_error, quoted_host_error
 from curve_py.errors import HostError
-from curve_py.host_errors import host_error, quoted_host_error
 from curve_py.linux import read_ahead  # noqa: F401
 from curve_py.service.structured_log import set_up_logging
 

@@ -11,8 +11,8 @@ import re
 from dataclasses import dataclass
 
 from csi_driver.mounter.programs import CommandError, device_bytes, run
-from curve_py.sizes import format_size
-from curve_py.types import BLOCK_BYTES
+from curve_py.base.types import BLOCK_BYTES
+from curve_py.parsing.sizes import format_size
 
 GROUPS_MAX = 65_536
 _GROUPS_AT_ONCE = 1024  # the kernel holds the headers of all new groups in memory

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from csi_driver.request.handle import Handle
-from curve_py.luks.mappings import Mapping
+from curve_py.linux.luks.mappings import Mapping
 from curve_py.proto import agent_pb2 as pb
 
 

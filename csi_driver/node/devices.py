@@ -23,9 +23,9 @@ from csi_driver.request.handle import Handle, Transport
 from curve_py.client.agent import AsyncAgentClient
 from curve_py.errors import CurveError
 from curve_py.linux.kernel_ublk import mark_of
+from curve_py.linux.luks.mappings import is_mapping
+from curve_py.linux.luks.passphrase import Passphrase
 from curve_py.linux.mount_table import Mount, mounts_apart_from
-from curve_py.luks.mappings import is_mapping
-from curve_py.luks.passphrase import Passphrase
 from curve_py.proto import agent_pb2 as pb
 from curve_py.records.volumes import AttachMode
 

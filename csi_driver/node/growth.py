@@ -19,10 +19,10 @@ from csi_driver.failures import exhausted, failed_precondition
 from csi_driver.mounter.client import Mounter
 from csi_driver.pools import Pools
 from curve_py.errors import CurveError
+from curve_py.parsing.sizes import format_size
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.sizes import format_size
 
 # Structures may take half of the free space. The rest is for other writers, and for a stale report.
 _FREE_SPACE_FACTOR = 2

@@ -25,12 +25,12 @@ from csi_driver.node.mount_check import GONE, Fault, MountCheck
 from csi_driver.node.shares.mounts import share_name_of
 from csi_driver.request.handle import Handle, ShareHandle, parse_handle, parse_share_handle
 from csi_driver.settings import CsiSettings
+from curve_py.base.types import DEVICE_TROUBLES_MAX
 from curve_py.errors import CurveError
 from curve_py.linux.mount_table import Mount
 from curve_py.proto import agent_pb2
 from curve_py.proto.health_pb2 import DeviceTrouble, ReportDevicesRequest
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.types import DEVICE_TROUBLES_MAX
 
 _POD = r"(?P<pod>[0-9a-f-]{36})"
 # The kubelet's targets for file systems, subPaths and raw block devices, and its file about each.

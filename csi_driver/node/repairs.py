@@ -14,7 +14,7 @@ from collections.abc import Iterator
 
 from csi_driver.failures import failed_precondition
 from csi_driver.mounter.client import Mounter, MountError
-from curve_py.chart import curve_command
+from curve_py.base.chart import curve_command
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.repairs import RepairState, repair_of, repair_remedy

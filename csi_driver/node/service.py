@@ -38,7 +38,7 @@ from csi_driver.request.encryption import passphrase_of
 from csi_driver.request.handle import Handle, ShareHandle, parse_handle, parse_share_handle
 from csi_driver.request.publish_context import CONTEXT_FILE_SYSTEM, CONTEXT_MODE, CONTEXT_READ_ONLY
 from csi_driver.settings import CsiSettings
-from curve_py.backoff import jittered
+from curve_py.base.backoff import jittered
 from curve_py.errors import CurveError, UnavailableError
 from curve_py.linux.mount_table import Mount, mounts_apart_from, mounts_at
 from curve_py.proto import agent_pb2

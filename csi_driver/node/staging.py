@@ -40,9 +40,9 @@ from csi_driver.request.volume_request import context_of
 from curve_py.client.core.calls import run_async
 from curve_py.client.volumes.encryption import mark_encrypted
 from curve_py.errors import ConflictError, CurveError
+from curve_py.linux.luks.header import SIGNATURE
+from curve_py.linux.luks.passphrase import Passphrase
 from curve_py.linux.mount_table import Mount, mounts_apart_from
-from curve_py.luks.header import SIGNATURE
-from curve_py.luks.passphrase import Passphrase
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.volumes import AttachMode

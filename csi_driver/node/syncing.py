@@ -12,7 +12,7 @@ from collections.abc import Collection
 from csi_driver.failures import CsiError
 from csi_driver.mounter.client import Mounter
 from csi_driver.node.devices import Devices, number_of
-from curve_py.backoff import jittered
+from curve_py.base.backoff import jittered
 from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient

@@ -32,7 +32,7 @@ from csi_driver.node.trimming import TRIMMED, Trimming
 from csi_driver.request.handle import Handle, Transport
 from csi_driver.request.parameters import AutoGrow, parse_auto_grow, wanted_read_ahead
 from csi_driver.request.volume_request import context_of
-from curve_py import supervisor
+from curve_py.base import supervisor
 from curve_py.errors import ConflictError, CurveError, NotFoundError
 from curve_py.linux.mount_table import Mount
 from curve_py.proto import agent_pb2

@@ -14,12 +14,12 @@ from dataclasses import dataclass, field
 from csi_driver.failures import invalid
 from curve_py.backup.keys import parse_key
 from curve_py.backup.location import is_name, parse_location
+from curve_py.base.types import URL_CHARACTERS_MAX
 from curve_py.errors import CurveError
+from curve_py.parsing.sizes import parse_rate
+from curve_py.parsing.user_files import secret_value
 from curve_py.proto import transfer_pb2 as pb
-from curve_py.sizes import parse_rate
-from curve_py.sources.formats import FORMAT_WORDS, FORMATS
-from curve_py.types import URL_CHARACTERS_MAX
-from curve_py.user_files import secret_value
+from curve_py.transfers.sources.formats import FORMAT_WORDS, FORMATS
 
 # Every parameter of a VolumeSnapshotClass; tools/gen-docs makes a table of it.
 SNAPSHOT_MEANINGS = {

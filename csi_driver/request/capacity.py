@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from csi_driver.failures import invalid, out_of_range
 from csi_driver.proto import csi_pb2 as csi
-from curve_py.types import VOLUME_BYTES_MAX
+from curve_py.base.types import VOLUME_BYTES_MAX
 
 MIB = 1 << 20
 DEFAULT_BYTES = 10 << 30

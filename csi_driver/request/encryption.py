@@ -13,8 +13,8 @@ from csi_driver.failures import CsiError, failed_precondition, invalid, unavaila
 from csi_driver.request.handle import Handle
 from csi_driver.request.parameters import parse_encrypted
 from curve_py.errors import InvalidError
-from curve_py.luks.header import LABEL, LABEL_VALUE
-from curve_py.luks.passphrase import Passphrase, parse_passphrase
+from curve_py.linux.luks.header import LABEL, LABEL_VALUE
+from curve_py.linux.luks.passphrase import Passphrase, parse_passphrase
 from curve_py.proto import meta_pb2 as pb
 
 SECRET_PASSPHRASE = "encryptionPassphrase"

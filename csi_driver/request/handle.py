@@ -20,7 +20,7 @@ from enum import StrEnum
 from csi_driver.failures import invalid
 from csi_driver.request.backup_parameters import repository_url
 from curve_py.backup.location import is_name
-from curve_py.luks.header import HEADER_BYTES
+from curve_py.linux.luks.header import HEADER_BYTES
 
 _NUMBER = r"([1-9][0-9]{0,18})"
 _UUID = r"([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})"

@@ -10,7 +10,7 @@ from csi_driver.failures import invalid
 from csi_driver.request.backup_parameters import repository_url
 from csi_driver.request.schedule_parameters import parse_every
 from curve_py.errors import CurveError
-from curve_py.sizes import parse_rate
+from curve_py.parsing.sizes import parse_rate
 
 MIRROR_MEANINGS = {
     "mirrorTo": "[Mirrors](#mirrors) the volumes through this repository, named as for `backupTo`. "

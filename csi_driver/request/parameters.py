@@ -27,13 +27,13 @@ from csi_driver.request.handle import Transport
 from csi_driver.request.mirror_parameters import MIRROR_MEANINGS, MirrorClass, parse_mirror_class
 from csi_driver.request.mkfs_options import split_mkfs_options
 from csi_driver.request.schedule_parameters import Schedules, parse_schedules
-from curve_py.durations import parse_duration
+from curve_py.base.types import NAME_CHARACTERS_MAX, VOLUME_BYTES_MAX
 from curve_py.errors import CurveError
+from curve_py.linux.luks.header import HEADER_BYTES
 from curve_py.linux.read_ahead import parse_read_ahead
-from curve_py.luks.header import HEADER_BYTES
-from curve_py.qos import check_limits
-from curve_py.sizes import exact_size, parse_device_sector, parse_size
-from curve_py.types import NAME_CHARACTERS_MAX, VOLUME_BYTES_MAX
+from curve_py.parsing.durations import parse_duration
+from curve_py.parsing.sizes import exact_size, parse_device_sector, parse_size
+from curve_py.records.qos import check_limits
 
 KUBERNETES_PREFIX = "csi.storage.k8s.io/"
 ATTRIBUTES_POOL = "attributesPool"  # in the normal form

@@ -12,16 +12,16 @@ from dataclasses import dataclass
 
 from csi_driver.failures import invalid
 from csi_driver.request.backup_parameters import BackupClass
-from curve_py.durations import format_duration, parse_duration
-from curve_py.errors import CurveError
-from curve_py.proto import snapshot_pb2 as pb
-from curve_py.types import (
+from curve_py.base.types import (
     BACKUPS_KEPT_MAX,
     EVERY_SECONDS_MAX,
     EVERY_SECONDS_MIN,
     KEEP_MAX,
     SCHEDULES_MAX,
 )
+from curve_py.errors import CurveError
+from curve_py.parsing.durations import format_duration, parse_duration
+from curve_py.proto import snapshot_pb2 as pb
 
 DELETED_WITH_VOLUME = "claim-"  # the beginning of such a schedule's name
 

@@ -11,7 +11,6 @@ import re
 from dataclasses import dataclass, replace
 
 from csi_driver.failures import CsiError, already_exists, invalid
-from csi_driver.move_in import TEMPORARY_SUFFIX
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.request.capabilities import (
     SHARE_FILE_SYSTEM,
@@ -33,11 +32,12 @@ from csi_driver.request.parameters import (
     parse_mutable_parameters,
     parse_parameters,
 )
-from curve_py.luks.header import LABEL, LABEL_VALUE
+from curve_py.base.chart import MOVE_IN_SUFFIX
+from curve_py.base.types import CHUNK_BYTES, NAME_CHARACTERS_MAX, SECTOR_BYTES
+from curve_py.linux.luks.header import LABEL, LABEL_VALUE
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import share_pb2
 from curve_py.rules.labels import digest_name
-from curve_py.types import CHUNK_BYTES, NAME_CHARACTERS_MAX, SECTOR_BYTES
 
 LABEL_NAME = "csi.name"
 LABEL_REQUEST = "csi.request"
@@ -134,7 +134,7 @@ def parse_request(
         given[key]
         for part in ("namespace", "name")
         if (key := f"{KUBERNETES_PREFIX}pvc/{part}") in given
-    ).removesuffix(TEMPORARY_SUFFIX)  # A mirror's promotion needs the claim's final name.
+    ).removesuffix(MOVE_IN_SUFFIX)  # A mirror's promotion needs the claim's final name.
     if claim and server_claims.fullmatch(claim):
         raise invalid(
             f"{claim} is a claim of Curve's own servers, which cannot keep their data on a "

@@ -17,8 +17,8 @@ from dataclasses import dataclass
 
 from pyroute2 import AsyncIPRoute, NetlinkError
 
-from curve_py.addresses import floating_subnet
 from curve_py.errors import ConfigError
+from curve_py.parsing.addresses import floating_subnet
 
 LIFETIME_SECONDS = 4
 _REPORTED_MAX = 128

@@ -16,9 +16,9 @@ from csi_driver.share_server.ganesha_config import admission_warning, configurat
 from csi_driver.share_server.ganesha_version import GaneshaVersion
 from csi_driver.share_server.parts import Parts
 from csi_driver.share_server.record import ShareRecord
+from curve_py.base.supervisor import first_of
 from curve_py.errors import CurveError
 from curve_py.proto.share_pb2 import ShareAssignment, ShareDirectory
-from curve_py.supervisor import first_of
 
 _RELOAD_SECONDS = 15.0
 _RETRY_SECONDS = 5.0

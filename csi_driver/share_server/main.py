@@ -30,11 +30,12 @@ from csi_driver.share_server.settings import ShareServerSettings
 from csi_driver.share_server.shares import Shares
 from curve_py.access.credential import Credential
 from curve_py.access.key import Role
-from curve_py.addresses import source_address
+from curve_py.base.supervisor import cancel, first_of
 from curve_py.client.agent import AsyncAgentClient
+from curve_py.client.login.renewal import keep_refreshed
 from curve_py.errors import ConfigError, CurveError, InternalError, UnavailableError
 from curve_py.linux.distribution import install_remedy
-from curve_py.login.renewal import keep_refreshed
+from curve_py.parsing.addresses import source_address
 from curve_py.proto import agent_pb2
 from curve_py.service import memory
 from curve_py.service.config import load_settings
@@ -44,7 +45,6 @@ from curve_py.service.instance import Instance, Service, place_of
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.service.structured_log import set_up_logging
-from curve_py.supervisor import cancel, first_of
 
 PROGRAM = "curve-share-server"
 _log = logging.getLogger(__name__)

@@ -26,10 +26,10 @@ from csi_driver.share_server.ganesha_version import GaneshaVersion
 from csi_driver.share_server.parts import Parts
 from csi_driver.share_server.record import ShareRecord
 from csi_driver.share_server.settings import GRACE_SECONDS_MAX
+from curve_py.base.supervisor import first_of
 from curve_py.errors import CurveError, CurveTimeoutError, FencedError, UnavailableError
 from curve_py.proto import share_pb2 as pb
 from curve_py.records.volumes import AttachMode
-from curve_py.supervisor import first_of
 
 _log = logging.getLogger(__name__)
 _T = TypeVar("_T")

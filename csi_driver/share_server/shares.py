@@ -19,12 +19,12 @@ from csi_driver.share_server.parts import Parts
 from csi_driver.share_server.paths import SharePaths
 from csi_driver.share_server.record import ShareRecord
 from csi_driver.share_server.share import Share
-from curve_py import supervisor
-from curve_py.backoff import jittered
+from curve_py.base import supervisor
+from curve_py.base.backoff import jittered
+from curve_py.base.supervisor import first_of
+from curve_py.base.version import VERSION
 from curve_py.errors import CurveError
 from curve_py.proto import share_pb2 as pb
-from curve_py.supervisor import first_of
-from curve_py.version import VERSION
 
 _log = logging.getLogger(__name__)
 

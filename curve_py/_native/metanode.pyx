@@ -12,7 +12,7 @@ from curve_py._native.common cimport Error, Outcome, StoreId, code_number, store
 from curve_py._native.file_activity cimport native_file_activity
 
 from curve_py.errors import BusyError, InvalidError
-from curve_py.native_errors import native_error
+from curve_py.base.native_errors import native_error
 
 
 cdef extern from "native/metanode/metanode.h" namespace "curve::metanode" nogil:

@@ -17,8 +17,8 @@ from curve_py._native.common cimport Code, Error, Outcome, StoreId, code_number,
 from curve_py._native.file_activity cimport native_file_activity
 
 from curve_py.errors import InvalidError
-from curve_py.files import write_durably
-from curve_py.native_errors import native_error
+from curve_py.base.files import write_durably
+from curve_py.base.native_errors import native_error
 
 
 cdef extern from "native/base/latency.h" namespace "curve::base" nogil:

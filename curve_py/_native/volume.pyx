@@ -16,10 +16,10 @@ from threading import main_thread
 from uuid import UUID
 
 from curve_py.errors import ClosedError, InvalidError
-from curve_py.native_errors import native_error
-from curve_py.nvme import decode_key, subsystem_nqn
-from curve_py.types import CHUNK_BYTES
-from curve_py.version import VERSION
+from curve_py.base.native_errors import native_error
+from curve_py.records.nvme import decode_key, subsystem_nqn
+from curve_py.base.types import CHUNK_BYTES
+from curve_py.base.version import VERSION
 
 READ, WRITE, DISCARD, WRITE_ZEROES, FLUSH, BLOCK_STATUS, CHUNK_STATUS = range(7)
 
@@ -480,7 +480,7 @@ cdef class VolumeNode:
         return bound.decode()
 
     def nvme_put(self, subsystem):
-        """Adds or changes a curve_py.nvme.NvmeSubsystem. Hosts whose access changes are disconnected."""
+        """Adds or changes a curve_py.records.nvme.NvmeSubsystem. Hosts whose access changes are disconnected."""
         cdef CVolumeNode* node = self._open()
         cdef SubsystemConfig config
         cdef Outcome outcome

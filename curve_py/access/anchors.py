@@ -10,9 +10,9 @@ from __future__ import annotations
 import functools
 import ssl
 
-from curve_py import clock
 from curve_py.access.key import Key
 from curve_py.access.keyring import Keyring
+from curve_py.base import clock
 
 _MARGIN_SECONDS = 600  # connections change over before the end
 

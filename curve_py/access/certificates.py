@@ -23,11 +23,11 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from curve_py import clock
 from curve_py.access.keyring import Authority
 from curve_py.access.server_name import SERVER_NAME
+from curve_py.base import clock
+from curve_py.base.files import file_in_memory
 from curve_py.errors import InvalidError
-from curve_py.files import file_in_memory
 
 Extension = TypeVar("Extension", bound=x509.ExtensionType)
 PrivateKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey

@@ -20,14 +20,14 @@ from dataclasses import replace
 from pathlib import Path
 from urllib.parse import quote
 
-from curve_py import clock
 from curve_py.access.encoding import encode
 from curve_py.access.files import read_file, write_file
 from curve_py.access.key import Key
 from curve_py.access.keyring import Keyring
+from curve_py.base import clock
+from curve_py.base.files import state_folder
 from curve_py.errors import ConfigError
-from curve_py.files import state_folder
-from curve_py.user_files import expand_home
+from curve_py.parsing.user_files import expand_home
 
 RELOAD_SECONDS = 1.0
 TRUST_SECONDS = 5.0  # between two questions of a service about its credential

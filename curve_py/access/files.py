@@ -10,10 +10,10 @@ from pathlib import Path
 from curve_py.access.encoding import TEXT_BYTES_MAX, decode, encode, is_bare
 from curve_py.access.key import Key
 from curve_py.access.keyring import Keyring
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
+from curve_py.base.files import sync_folder
 from curve_py.errors import ConfigError
-from curve_py.files import sync_folder
-from curve_py.user_files import decode_text
+from curve_py.parsing.user_files import decode_text
 
 
 def read_file(path: Path) -> Keyring | Key:

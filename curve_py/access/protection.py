@@ -11,9 +11,9 @@ import json
 from pathlib import Path
 
 from curve_py.access.keyring import Adoption, Keyring
+from curve_py.base.files import write_durably
 from curve_py.errors import ConfigError
-from curve_py.files import write_durably
-from curve_py.user_files import read_json
+from curve_py.parsing.user_files import read_json
 
 PROTECTION_FILE = "protection.json"
 _WORDS = {"strict": "strict access", "data_tls": "TLS for data"}

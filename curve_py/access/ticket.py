@@ -11,8 +11,8 @@ import hmac
 import struct
 
 from curve_py.access.keyring import Adoption, Keyring
-from curve_py.types import CHUNK_BYTES
-from curve_py.volume_map import Ticket, VolumeMap
+from curve_py.base.types import CHUNK_BYTES
+from curve_py.records.volume_map import Ticket, VolumeMap
 
 _CLAIMS = struct.Struct("<QQQII")
 

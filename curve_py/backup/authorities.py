@@ -16,7 +16,7 @@ from typing import BinaryIO
 import botocore.httpsession
 import botocore.session
 
-from curve_py.files import file_in_memory
+from curve_py.base.files import file_in_memory
 
 _CERTIFICATE = re.compile(rb"(?s)-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----")
 

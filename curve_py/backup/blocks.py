@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterator
 from itertools import groupby
 
-from curve_py.types import BLOCK_BYTES
+from curve_py.base.types import BLOCK_BYTES
 
 Range = tuple[int, int]  # offset and length, in bytes
 WINDOW_BYTES = 1024**2  # the loader reads whole, aligned windows

@@ -34,8 +34,8 @@ from curve_py.errors import (
     NotFoundError,
     UnsupportedError,
 )
-from curve_py.sizes import format_size, parse_rate
-from curve_py.user_files import expand_home
+from curve_py.parsing.sizes import format_size, parse_rate
+from curve_py.parsing.user_files import expand_home
 
 if TYPE_CHECKING:
     from curve_py.service.meta_client import MetaClient

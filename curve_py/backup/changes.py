@@ -11,7 +11,7 @@ from typing import Protocol
 
 from curve_py.backup.documents import SEGMENT_BYTES, WINDOW_BLOCKS
 from curve_py.backup.parallel import Throttle
-from curve_py.types import SECTOR_BYTES
+from curve_py.base.types import SECTOR_BYTES
 
 _STRETCH_SEGMENTS = 16
 

@@ -15,8 +15,8 @@ import zstandard
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, model_validator
 
 from curve_py.backup.blocks import WINDOW_BYTES
+from curve_py.base.types import BLOCK_BYTES, VOLUME_BYTES_MAX
 from curve_py.errors import CorruptError, CurveError, UnsupportedError
-from curve_py.types import BLOCK_BYTES, VOLUME_BYTES_MAX
 
 VERSION = 1
 WINDOW_BLOCKS = WINDOW_BYTES // BLOCK_BYTES

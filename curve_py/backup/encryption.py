@@ -15,7 +15,7 @@ from curve_py.backup.documents import Document, Manifest
 from curve_py.backup.layout import UNKNOWN_KEY, Backup
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Repository
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from curve_py.errors import ConflictError, CorruptError, CurveError, NotFoundError, UnsupportedError
 
 # The bounds of the search for what a repository without a key already holds.

@@ -14,9 +14,9 @@ from pathlib import Path
 import pyrage
 from pyrage.x25519 import Identity, Recipient
 
+from curve_py.base.files import sync_folder
 from curve_py.errors import ExistsError, InvalidError, UnauthenticatedError
-from curve_py.files import sync_folder
-from curve_py.user_files import decode_text, expand_home, key_words
+from curve_py.parsing.user_files import decode_text, expand_home, key_words
 
 KEY_FILE_BYTES_MAX = 64 * 1024
 _NEW_KEY = "`curve backup keygen FILE` or age-keygen creates one."

@@ -7,9 +7,9 @@ import re
 from dataclasses import dataclass
 from urllib.parse import parse_qsl, quote, unquote, urlencode, urlsplit
 
+from curve_py.base.types import URL_CHARACTERS_MAX
 from curve_py.errors import InvalidError
-from curve_py.types import URL_CHARACTERS_MAX
-from curve_py.user_files import expand_home
+from curve_py.parsing.user_files import expand_home
 
 _EXAMPLES = "Write s3://BUCKET/PREFIX, s3://BUCKET?endpoint=http://HOST:9000 or file:///DIRECTORY."
 _OPTIONS = ("endpoint", "region", "addressing")

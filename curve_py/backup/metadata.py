@@ -19,12 +19,12 @@ from curve_py.backup.keys import Key, decrypt, read_key
 from curve_py.backup.named import stored_key
 from curve_py.backup.repository import Repository
 from curve_py.backup.unreadable import UnreadableError
+from curve_py.base.types import uuid_text
 from curve_py.errors import ConflictError, CorruptError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.service.auth import WINDOW_MS
 from curve_py.service.meta_client import MetaClient
-from curve_py.types import uuid_text
 
 _TIME = "%Y%m%dT%H%M%S.%f"
 _KEY = re.compile(

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from curve_py.backup.location import is_name
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from curve_py.errors import NotFoundError
 from curve_py.proto import repository_pb2 as pb
 

@@ -21,7 +21,9 @@ from curve_py.backup.layout import MARKER, are_twins
 from curve_py.backup.location import Location, parse_location
 from curve_py.backup.named import BoundName, repository_remedy
 from curve_py.backup.unreadable import ArchivedError, RequestFailedError, UnreadableError
-from curve_py.chart import own_release
+from curve_py.base.chart import own_release
+from curve_py.base.files import sync_folder
+from curve_py.base.host_errors import explain
 from curve_py.errors import (
     ConflictError,
     CorruptError,
@@ -31,8 +33,6 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
-from curve_py.files import sync_folder
-from curve_py.host_errors import explain
 from curve_py.proto.transfer_pb2 import TransferSecrets
 
 if TYPE_CHECKING:

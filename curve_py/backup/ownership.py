@@ -9,9 +9,9 @@ import contextlib
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from curve_py.base.types import volume_uuid
 from curve_py.errors import ForbiddenError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
-from curve_py.types import volume_uuid
 
 if TYPE_CHECKING:  # the metaserver starts without the code for repositories
     from curve_py.backup.documents import Manifest

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from curve_py.backoff import Backoff
+from curve_py.base.backoff import Backoff
 from curve_py.errors import CurveError, ErrorKind
 
 Result = TypeVar("Result")

@@ -20,8 +20,8 @@ from curve_py.backup.blocks import Range, write_all
 from curve_py.backup.documents import SEGMENT_BYTES, checksum
 from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.reader import BackupReader, Step, ranges_of
+from curve_py.base.files import sync_folder
 from curve_py.errors import BusyError, CorruptError, ExistsError
-from curve_py.files import sync_folder
 
 Progress = Callable[[int, int], None]  # bytes that are done, and their total
 _SAVE_SECONDS = 5.0

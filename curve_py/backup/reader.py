@@ -25,8 +25,8 @@ from curve_py.backup.named import BoundName
 from curve_py.backup.parallel import STEP_BYTES_MAX, Throttle, in_order
 from curve_py.backup.repository import Repository
 from curve_py.backup.unreadable import UnreadableError
+from curve_py.base.types import BLOCK_BYTES
 from curve_py.errors import CorruptError, NotFoundError, UnavailableError
-from curve_py.types import BLOCK_BYTES
 
 _INDEXES_CACHED = 8
 _INDEX_THREADS = 4

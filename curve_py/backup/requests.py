@@ -17,11 +17,11 @@ from curve_py.backup.objects import check_abilities
 from curve_py.backup.ownership import Asker
 from curve_py.backup.reader import data_key_of
 from curve_py.backup.repository import Repository, check_complete
+from curve_py.base.types import BACKUPS_KEPT_MAX
 from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.rules.labels import restored_labels
-from curve_py.types import BACKUPS_KEPT_MAX
 
 _log = logging.getLogger(__name__)
 

@@ -17,9 +17,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TypeVar
 
-from curve_py import clock
-from curve_py.backoff import Backoff
 from curve_py.backup.blocks import Range
+from curve_py.base import clock
+from curve_py.base.backoff import Backoff
 from curve_py.errors import CorruptError, CurveError, UnavailableError
 
 _Result = TypeVar("_Result")

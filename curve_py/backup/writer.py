@@ -32,7 +32,7 @@ from curve_py.backup.documents import (
 from curve_py.backup.layout import Backup
 from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.repository import Repository
-from curve_py.types import BLOCK_BYTES
+from curve_py.base.types import BLOCK_BYTES
 
 _THREADS = 6
 _SAVE_SECONDS = 1.0  # and as much again for each thousand segments in the manifest

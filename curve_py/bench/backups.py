@@ -23,6 +23,7 @@ from boto3.exceptions import S3UploadFailedError
 
 from curve_py.backup.parallel import in_order
 from curve_py.backup.s3 import Bucket
+from curve_py.base.types import BLOCK_BYTES, SECTOR_BYTES
 from curve_py.bench.bucket import stored_bytes, temporary_bucket
 from curve_py.bench.ending import run_program
 from curve_py.bench.failover import wait_caught_up
@@ -33,8 +34,7 @@ from curve_py.bench.verdict import Figure, Target
 from curve_py.client import Cluster
 from curve_py.errors import CorruptError, HostExhaustedError, UnavailableError
 from curve_py.local.processes import console_script
-from curve_py.sizes import format_size
-from curve_py.types import BLOCK_BYTES, SECTOR_BYTES
+from curve_py.parsing.sizes import format_size
 
 PIECE_BYTES = 1024**2
 VOLUME_BYTES_MIN = 8 * PIECE_BYTES  # 1 % of it is a block

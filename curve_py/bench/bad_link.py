@@ -28,7 +28,7 @@ from curve_py.errors import InvalidError, UnsupportedError
 from curve_py.linux.programs import run_program
 from curve_py.local.cluster import LocalCluster
 from curve_py.local.processes import Processes
-from curve_py.volume_map import split_address
+from curve_py.parsing.addresses import split_address
 
 ROUND_TRIP_SECONDS_MAX = 0.05
 _ROUTER = "198.18.0.1"  # of the range for benchmarks (RFC 2544)

@@ -13,11 +13,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
-from curve_py import clock
 from curve_py.backup.location import Location, parse_location
 from curve_py.backup.objects import open_objects
 from curve_py.backup.parallel import in_order
 from curve_py.backup.s3 import Bucket
+from curve_py.base import clock
 from curve_py.bench.ending import child_process
 from curve_py.errors import ConfigError, InvalidError, UnavailableError
 from curve_py.local.ports import free_addresses

@@ -31,7 +31,7 @@ from curve_py.linux.read_ahead import (
     read_ahead_of,
     set_read_ahead,
 )
-from curve_py.sizes import format_size
+from curve_py.parsing.sizes import format_size
 
 CHUNKSERVERS = 3
 _MIB = 1024**2

@@ -17,7 +17,7 @@ from dataclasses import asdict, dataclass, field
 from functools import partial
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.bench.load import SECTOR_BYTES, Ledger, Reader, Writer, series
 from curve_py.bench.observer import Observer
 from curve_py.client import Cluster

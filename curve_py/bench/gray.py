@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.bench.bad_link import Fate, Network
 from curve_py.bench.failover import Bench, Plan, Run, chunkserver_pid
 from curve_py.bench.load import Reader

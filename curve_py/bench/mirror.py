@@ -14,8 +14,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from statistics import median_low
 
-from curve_py import clock
 from curve_py.backup.parallel import in_order
+from curve_py.base import clock
+from curve_py.base.types import BLOCK_BYTES, EVERY_SECONDS_MIN, SECTOR_BYTES, TRANSFER_RATE_MIN
 from curve_py.bench.bucket import temporary_bucket
 from curve_py.bench.counting_relay import CountingRelay, counting_relay
 from curve_py.bench.failover import wait_caught_up
@@ -25,7 +26,6 @@ from curve_py.bench.verdict import Figure, Target
 from curve_py.client import Cluster, Volume
 from curve_py.errors import CorruptError, CurveTimeoutError
 from curve_py.proto.mirror_pb2 import MirrorRequest
-from curve_py.types import BLOCK_BYTES, EVERY_SECONDS_MIN, SECTOR_BYTES, TRANSFER_RATE_MIN
 
 PIECE_BYTES = 1024**2
 VOLUME_BYTES_MIN = 8 * PIECE_BYTES  # 1 % of it is a block

@@ -18,14 +18,14 @@ from curve_py.bench.ending import run_program
 from curve_py.bench.fio import Fio
 from curve_py.bench.suites import IoPath
 from curve_py.client import AttachMode
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ConfigError, CurveError, UnsupportedError
-from curve_py.export_control.exports import Export, Exports
 from curve_py.linux.distribution import install_remedy
 from curve_py.local.agent import LocalAgent
+from curve_py.local.exports.exports import Export, Exports
 from curve_py.local.processes import console_script
-from curve_py.nvme import NvmeAccess
 from curve_py.proto import agent_pb2
+from curve_py.records.nvme import NvmeAccess
 from curve_py.service.memory import may_make_devices
 
 _BUILT_FIO, BUILT_ENGINE = "build/fio/fio", "build/native/fio/fio-curve.so"

@@ -16,7 +16,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.bench import fio
 from curve_py.bench.ending import child_process, output_of, run_program
 from curve_py.bench.file_system import mounted_ext4

@@ -20,7 +20,7 @@ from curve_py.bench.temporary import temporary_cluster
 from curve_py.bench.verdict import Figure, Target
 from curve_py.client import Cluster
 from curve_py.errors import CurveTimeoutError
-from curve_py.qos import BANDWIDTH_MAX, IOPS_MAX, NO_LIMITS, QosLimits
+from curve_py.records.qos import BANDWIDTH_MAX, IOPS_MAX, NO_LIMITS, QosLimits
 
 _MIB = 1024**2
 _VOLUME_BYTES = 128 * _MIB

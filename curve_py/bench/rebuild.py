@@ -20,7 +20,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.bench.bad_link import Network
 from curve_py.bench.failover import wait_caught_up
 from curve_py.bench.load import Ledger, Reader, Writer

@@ -21,7 +21,7 @@ from curve_py.bench.fio import Fio
 from curve_py.bench.paths import BUILT_ENGINE, fio_on_devices, fio_on_engine
 from curve_py.bench.suites import EXT4, IoPath, Suite
 from curve_py.bench.systems import CurveSystem
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ConfigError, InvalidError
 from curve_py.local.cluster import LocalCluster
 from curve_py.local.processes import clean_environment

@@ -16,7 +16,7 @@ from typing import Any
 from curve_py.bench.suites import BACKFILLED, FLOOR, SIDES, STOLEN, IoPath, Limit
 from curve_py.bench.verdict import VERDICT_COLUMNS, Verdict
 from curve_py.errors import InvalidError, NotFoundError
-from curve_py.user_files import read_json
+from curve_py.parsing.user_files import read_json
 
 VERSION = 1
 ERRORS = "errors"  # I/O errors and stale reads: one is too many, in whichever run it was

@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
 
+from curve_py.base.types import BLOCK_BYTES, CHUNK_BYTES, SECTOR_BYTES
 from curve_py.bench import fio
 from curve_py.bench.failover import wait_caught_up
 from curve_py.bench.load import Ledger, Writer, block
@@ -24,7 +25,6 @@ from curve_py.bench.temporary import temporary_cluster
 from curve_py.bench.verdict import Figure, Target
 from curve_py.client import Cluster, Volume
 from curve_py.errors import CorruptError
-from curve_py.types import BLOCK_BYTES, CHUNK_BYTES, SECTOR_BYTES
 
 LAYERS = 32
 VOLUME_BYTES_MIN = LAYERS * BLOCK_BYTES

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from curve_py.base.types import log_bytes
 from curve_py.bench import floor
 from curve_py.bench.suites import Suite
-from curve_py.types import log_bytes
 
 CHUNKSERVERS = 3
 _MIB = 1024**2

@@ -16,7 +16,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import BLOCK_BYTES, CHUNK_BYTES, REGION_CHUNKS, SECTOR_BYTES
 from curve_py.bench.host import process_cpu_seconds
 from curve_py.bench.observer import Observer
 from curve_py.bench.systems import CurveSystem
@@ -24,7 +25,6 @@ from curve_py.bench.temporary import sparse_device, temporary_cluster
 from curve_py.client import Cluster
 from curve_py.errors import CurveTimeoutError, UnavailableError
 from curve_py.local.cluster import STORE_BYTES_MIN
-from curve_py.types import BLOCK_BYTES, CHUNK_BYTES, REGION_CHUNKS, SECTOR_BYTES
 
 VOLUME = "full"
 WAL_BYTES = 1024**3

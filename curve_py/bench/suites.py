@@ -18,8 +18,8 @@ from importlib import resources
 from pathlib import Path
 
 from curve_py.errors import InvalidError, NotFoundError
-from curve_py.sizes import format_size, parse_size
-from curve_py.user_files import decode_text
+from curve_py.parsing.sizes import format_size, parse_size
+from curve_py.parsing.user_files import decode_text
 
 FILE_BYTES_MAX = 1 << 20  # of a suite or list
 LINES_MAX = 5000  # each job has a copy of the options before it

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Protocol
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.bench.ending import output_of
 from curve_py.bench.fio import Fio
 from curve_py.bench.paths import open_path
@@ -29,7 +29,7 @@ from curve_py.errors import (
     UnsupportedError,
 )
 from curve_py.local.cluster import LocalCluster, service_names
-from curve_py.user_files import read_json
+from curve_py.parsing.user_files import read_json
 
 _COMMAND_SECONDS = 300.0
 _DRAIN_SECONDS = 600.0

@@ -15,12 +15,12 @@ from curve_py.access.files import write_file
 from curve_py.access.keyring import Keyring
 from curve_py.bench.ending import output_of
 from curve_py.bench.observer import Observer
-from curve_py.discovery.directory import ClusterDirectory, LocalChunkserver, LocalMetaserver
+from curve_py.client.discovery.directory import ClusterDirectory, LocalChunkserver, LocalMetaserver
 from curve_py.errors import CurveError, NoSpaceError, UnsupportedError
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import COPYSETS, LocalCluster
-from curve_py.sizes import format_size
-from curve_py.volume_map import split_address
+from curve_py.parsing.addresses import split_address
+from curve_py.parsing.sizes import format_size
 
 MEMORY_DIRECTORY = Path("/dev/shm")
 _STEP_SECONDS = 600.0  # stores may be written once from end to end

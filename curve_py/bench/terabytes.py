@@ -9,6 +9,7 @@ import dataclasses
 import tempfile
 from pathlib import Path
 
+from curve_py.base.types import SECTOR_BYTES, log_bytes
 from curve_py.bench import fio
 from curve_py.bench.host import process_cpu_seconds
 from curve_py.bench.observer import Observer
@@ -22,9 +23,8 @@ from curve_py.bench.sparse_store import (
 from curve_py.bench.suites import Job
 from curve_py.bench.temporary import check_memory, check_space, sparse_device
 from curve_py.bench.verdict import Figure, Target
+from curve_py.parsing.sizes import format_size
 from curve_py.rules.store_memory import memory_needed_bytes
-from curve_py.sizes import format_size
-from curve_py.types import SECTOR_BYTES, log_bytes
 
 SMALL_BYTES = 2 * 1024**3
 _MIB, _TIB = 1024**2, 1024**4

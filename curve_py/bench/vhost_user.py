@@ -21,10 +21,10 @@ from curve_py.bench.systems import CurveSystem
 from curve_py.bench.temporary import temporary_cluster
 from curve_py.bench.verdict import Figure, Target
 from curve_py.client import AttachMode, Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ConfigError, InternalError, UnsupportedError
-from curve_py.export_control.vhost_user_exports import VhostUserExports
-from curve_py.export_control.vhost_user_record import VhostUserRecord
+from curve_py.local.exports.vhost_user_exports import VhostUserExports
+from curve_py.local.exports.vhost_user_record import VhostUserRecord
 
 _MIB = 1024**2
 _VOLUME_BYTES = 128 * _MIB

@@ -9,7 +9,7 @@ import typer
 
 from curve_py.access.keyring import Authority
 from curve_py.errors import InvalidError
-from curve_py.user_files import decode_text, expand_home
+from curve_py.parsing.user_files import decode_text, expand_home
 
 _FILE_BYTES_MAX = 64 * 1024
 

@@ -128,7 +128,7 @@ def _names(kind: str, context: Any, _parameter: Any, prefix: str) -> list[str]:
 
 def _ask(given: Mapping[str, Any], kind: str, prefix: str) -> list[str]:
     """Asks all metaservers at once, so that a dead one costs no time."""
-    from curve_py.discovery.resolve import resolve  # too slow for a --help
+    from curve_py.client.discovery.resolve import resolve  # too slow for a --help
     from curve_py.errors import CurveError, NotLeaderError
     from curve_py.proto.names_pb2 import ListNamesRequest
     from curve_py.service.meta_client import MetaClient

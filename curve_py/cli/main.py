@@ -11,7 +11,7 @@ import gc
 import os
 import sys
 
-from curve_py.launch import load
+from curve_py.base.launch import load
 
 _WRONG_COMMAND_LINE = 2
 _HEALTH_ERROR = 2

@@ -8,8 +8,8 @@ from typing import Annotated
 import typer
 
 from curve_py.errors import InvalidError
-from curve_py.lists import split_list
-from curve_py.nvme import HOSTS_MAX, NvmeAccess, NvmeHost, parse_host_nqn, read_key
+from curve_py.parsing.lists import split_list
+from curve_py.records.nvme import HOSTS_MAX, NvmeAccess, NvmeHost, parse_host_nqn, read_key
 
 AllowHostOption = Annotated[
     list[str] | None,

@@ -8,8 +8,8 @@ from typing import Annotated, Any
 
 import typer
 
-from curve_py.durations import SECONDS_MAX, format_duration, parse_seconds
 from curve_py.errors import InvalidError
+from curve_py.parsing.durations import SECONDS_MAX, format_duration, parse_seconds
 
 _DIR_HELP = "Directory of the cluster; by default $CURVE_DIR or ~/.local/state/curve/cluster."
 

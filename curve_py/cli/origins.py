@@ -81,9 +81,9 @@ def import_traits(
     cluster: Cluster, volume: VolumeInfo, source: str, image_format: str, sha256: str
 ) -> Traits:
     """A digest identifies the content by itself, so with `sha256` the image is not opened."""
-    from curve_py.sources.formats import parse_format
-    from curve_py.sources.images import image_place, is_unchanged
-    from curve_py.sources.staging import parse_sha256
+    from curve_py.transfers.sources.formats import parse_format
+    from curve_py.transfers.sources.images import image_place, is_unchanged
+    from curve_py.transfers.sources.staging import parse_sha256
 
     place, origin = image_place(source), _origin_of(cluster, volume)
     if origin is None or origin.kind != "import" or not origin.source:

@@ -18,9 +18,9 @@ import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import IO, Any
 
+from curve_py.base.host_errors import explain
 from curve_py.cli.tables import table_lines
 from curve_py.errors import CurveError, InvalidError
-from curve_py.host_errors import explain
 
 PROGRAM = "curve"
 

@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 
 from curve_py.cli.output import Output
 from curve_py.errors import ExistsError, InvalidError, NotFoundError
-from curve_py.lists import split_list
+from curve_py.parsing.lists import split_list
 
 VERBS = frozenset(
     f"{noun} {verb}"

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from curve_py.base.types import REPAIR_LABEL
 from curve_py.client import Cluster
 from curve_py.client.core.calls import run
-from curve_py.types import REPAIR_LABEL
 
 if TYPE_CHECKING:
     from curve_py.records.pools import PoolInfo

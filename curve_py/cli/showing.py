@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
+from curve_py.base.command_text import command_text
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
 from curve_py.cli.tables import PROPERTIES
-from curve_py.command_text import command_text
-from curve_py.durations import format_duration
 from curve_py.errors import NotFoundError
-from curve_py.sizes import format_size
+from curve_py.parsing.durations import format_duration
+from curve_py.parsing.sizes import format_size
 
 # The end of a field's name, what replaces it for people, and how its value is written.
 _UNITS: tuple[tuple[str, str, Callable[[int], str]], ...] = (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from curve_py.cli.repeat import Traits, given
 from curve_py.client import Cluster, VolumeInfo
-from curve_py.sizes import (
+from curve_py.parsing.sizes import (
     format_size,
     parse_device_sector,
     parse_sector_size,

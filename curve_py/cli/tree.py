@@ -13,9 +13,9 @@ from typing import Annotated, Any, ClassVar
 import typer
 import typer.core
 
+from curve_py.base.launch import load
 from curve_py.cli import completion
 from curve_py.cli.output import PROGRAM, Output
-from curve_py.launch import load
 
 
 class _Group(typer.core.TyperGroup):
@@ -159,7 +159,7 @@ app = typer.Typer(
 
 def _print_version(wanted: bool) -> None:
     if wanted:
-        Output().result({}, f"{PROGRAM} {load('curve_py.version').VERSION}")
+        Output().result({}, f"{PROGRAM} {load('curve_py.base.version').VERSION}")
         raise typer.Exit
 
 

@@ -8,11 +8,11 @@ from __future__ import annotations
 import contextlib
 import re
 
-from curve_py.durations import duration_words, parse_duration
+from curve_py.base.types import SECTOR_BYTES
 from curve_py.errors import InvalidError
+from curve_py.parsing.durations import duration_words, parse_duration
+from curve_py.parsing.sizes import format_size, parse_rate, parse_size
 from curve_py.rules.cron import cron_meaning
-from curve_py.sizes import format_size, parse_rate, parse_size
-from curve_py.types import SECTOR_BYTES
 
 # By the name of a verb's parameter.
 SIZES = frozenset({"size", "store_size", "volume_size", "stripe_unit", "quota"})

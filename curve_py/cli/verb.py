@@ -29,7 +29,7 @@ from curve_py.cli.output import Output
 from curve_py.cli.questions import QUESTIONS
 from curve_py.cli.typed_values import reading_of
 from curve_py.errors import CurveError
-from curve_py.sizes import refuse_increment
+from curve_py.parsing.sizes import refuse_increment
 
 # These replace a value, so "+2" must not pass for 2.
 _REPLACING = frozenset({"update", "grow", "qos", "clone", "import", "restore", "schedule"})
@@ -89,8 +89,8 @@ class _ClusterVerb(Verb):
     wants_running = True
 
     def invoke(self, ctx: Any) -> Any:
-        from curve_py.discovery.directory import ClusterDirectory  # not for a --help
-        from curve_py.discovery.resolve import acting_on, choose
+        from curve_py.client.discovery.directory import ClusterDirectory  # not for a --help
+        from curve_py.client.discovery.resolve import acting_on, choose
         from curve_py.local.elsewhere import directory_for
         from curve_py.local.running import check_running
 
@@ -107,7 +107,7 @@ class _ClusterVerb(Verb):
 
 def _forget_given_key() -> None:
     """A benchmark's own clusters have secrets of their own, also for its child processes."""
-    from curve_py.discovery.resolve import ENV_SECRET  # not for a --help
+    from curve_py.client.discovery.resolve import ENV_SECRET  # not for a --help
 
     os.environ.pop(ENV_SECRET, None)
 

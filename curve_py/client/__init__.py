@@ -62,8 +62,6 @@ if TYPE_CHECKING:
     from curve_py.client.volumes.api import Volumes as Volumes
     from curve_py.client.volumes.async_api import AsyncVolumes as AsyncVolumes
     from curve_py.client.volumes.conditions import VolumeCondition as VolumeCondition
-    from curve_py.nvme import NvmeHost as NvmeHost
-    from curve_py.qos import QosLimits as QosLimits
     from curve_py.records.chunkservers import ChunkserverInfo as ChunkserverInfo
     from curve_py.records.gateways import ExportHostInfo as ExportHostInfo
     from curve_py.records.gateways import ExportInfo as ExportInfo
@@ -74,10 +72,12 @@ if TYPE_CHECKING:
     from curve_py.records.mirrors import MirrorClones as MirrorClones
     from curve_py.records.mirrors import MirrorInfo as MirrorInfo
     from curve_py.records.mirrors import MirrorVolumeInfo as MirrorVolumeInfo
+    from curve_py.records.nvme import NvmeHost as NvmeHost
     from curve_py.records.policies import PolicyInfo as PolicyInfo
     from curve_py.records.policies import PolicyTrouble as PolicyTrouble
     from curve_py.records.policies import VolumeProtection as VolumeProtection
     from curve_py.records.pools import PoolInfo as PoolInfo
+    from curve_py.records.qos import QosLimits as QosLimits
     from curve_py.records.replicas import CopysetInfo as CopysetInfo
     from curve_py.records.replicas import LostMajority as LostMajority
     from curve_py.records.replicas import PassInfo as PassInfo

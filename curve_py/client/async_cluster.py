@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from curve_py.client.core.async_connection import AsyncConnection
 from curve_py.client.core.calls import run_async
-from curve_py.discovery.resolve import resolve
+from curve_py.client.discovery.resolve import resolve
 
 if TYPE_CHECKING:
     from curve_py.client.access.async_api import AsyncKeys, AsyncSecurity

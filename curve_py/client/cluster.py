@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from curve_py.client.core.calls import run
 from curve_py.client.core.connection import Connection
-from curve_py.discovery.resolve import resolve
+from curve_py.client.discovery.resolve import resolve
 
 if TYPE_CHECKING:
     from curve_py.client.access.api import Keys, Security

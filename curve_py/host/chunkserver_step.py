@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from curve_py.discovery.host_layout import chunkserver_ports
+from curve_py.client.discovery.host_layout import chunkserver_ports
 from curve_py.host.disks import check_blank, store_path
 from curve_py.host.host import Host
 from curve_py.host.network import listen_addresses

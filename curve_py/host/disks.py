@@ -14,8 +14,9 @@ import uuid
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from curve_py.command_text import command_text
-from curve_py.discovery.host_layout import DISKS_MAX, STORES_PER_DISK_MAX, Layout
+from curve_py.base.command_text import command_text
+from curve_py.base.types import log_bytes
+from curve_py.client.discovery.host_layout import DISKS_MAX, STORES_PER_DISK_MAX, Layout
 from curve_py.errors import ConflictError, ExistsError, InvalidError, NotFoundError
 from curve_py.host.partitions import (
     can_be_partitioned,
@@ -34,9 +35,8 @@ from curve_py.linux.signatures import (
     partition_table_id,
     read_store,
 )
-from curve_py.sizes import format_size
-from curve_py.types import log_bytes
-from curve_py.user_files import expand_home
+from curve_py.parsing.sizes import format_size
+from curve_py.parsing.user_files import expand_home
 
 _MIB = 1024**2
 _DATA_BYTES_MIN = 64 * _MIB

@@ -13,12 +13,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from curve_py._native import processor
+from curve_py.base.version import VERSION
 from curve_py.client.core.native import start_node
 from curve_py.errors import CurveError, UnsupportedError
 from curve_py.linux import io_uring, kernel_nbd, kernel_ublk
 from curve_py.linux.read_ahead import SYSFS_REMEDY, is_sysfs_writable
 from curve_py.service import memory
-from curve_py.version import VERSION
 
 _KERNEL_MIN = (6, 1)
 _KERNEL_RESEND = (6, 9)  # FUSE_NOTIFY_RESEND

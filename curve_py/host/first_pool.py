@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import contextlib
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.client import Cluster
 from curve_py.errors import ExistsError
 

@@ -28,10 +28,10 @@ from curve_py.host.record import DiskRecord
 from curve_py.host.retiring import settled_stores
 from curve_py.linux.signatures import read_store
 from curve_py.local.settings_files import set_key
+from curve_py.parsing.sizes import format_size
+from curve_py.parsing.user_files import read_toml
 from curve_py.proto.meta_pb2 import STOP_NEED_MAJORITY
 from curve_py.records.chunkservers import store_id_bytes
-from curve_py.sizes import format_size
-from curve_py.user_files import read_toml
 
 _MIB = 1024**2
 _STEP_BYTES_MIN = 4 * _MIB  # less is the rounding of a partition table

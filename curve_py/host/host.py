@@ -10,12 +10,12 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from curve_py.access.credential import Credential
-from curve_py.chart import by_place
+from curve_py.base.chart import by_place
+from curve_py.base.command_text import command_text
 from curve_py.client import Cluster
-from curve_py.command_text import command_text
-from curve_py.discovery.client_settings import read_client_settings
-from curve_py.discovery.host_layout import Layout
-from curve_py.discovery.resolve import check_no_other_key
+from curve_py.client.discovery.client_settings import read_client_settings
+from curve_py.client.discovery.host_layout import Layout
+from curve_py.client.discovery.resolve import check_no_other_key
 from curve_py.errors import BusyError, CurveError, CurveTimeoutError, NotFoundError
 from curve_py.host.record import HostRecord
 from curve_py.host.services import Services, unit_name

@@ -14,18 +14,18 @@ from dataclasses import dataclass, field
 
 from curve_py.access.host_keys import SERVICE_ROLES, host_key_name
 from curve_py.access.key import Key, Role
+from curve_py.base.command_text import command_text
 from curve_py.client.agent import AgentClient
-from curve_py.command_text import command_text
-from curve_py.discovery.host_layout import Layout
+from curve_py.client.discovery.host_layout import Layout
 from curve_py.errors import ConflictError, CurveError, UnauthenticatedError
-from curve_py.export_control.export_unit import persistent_records
-from curve_py.export_control.vhost_user_record import VhostUserRecord
 from curve_py.host import own_disks, retiring, shutting_out
 from curve_py.host.disks import live_disks
 from curve_py.host.host import Host, locked, not_joined, open_host
 from curve_py.host.record import HostRecord
 from curve_py.host.retiring_services import check_replaceable, retire_services
 from curve_py.host.services import Services
+from curve_py.local.exports.export_unit import persistent_records
+from curve_py.local.exports.vhost_user_record import VhostUserRecord
 from curve_py.local.settings_files import set_key
 
 _SERVING_OTHERS = {"gateway": "exports", "share-server": "shares"}

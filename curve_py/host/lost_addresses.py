@@ -13,13 +13,13 @@ import ipaddress
 import socket
 from collections.abc import Iterator
 
-from curve_py.discovery.host_layout import Layout
+from curve_py.client.discovery.host_layout import Layout
 from curve_py.errors import CurveError
+from curve_py.parsing.addresses import split_address
+from curve_py.parsing.user_files import read_toml
 from curve_py.rules.health.findings import Finding, HealthReport, report_of
 from curve_py.rules.health.platforms import Site
 from curve_py.rules.health.services import lost_address
-from curve_py.user_files import read_toml
-from curve_py.volume_map import split_address
 
 _KEYS = ("grpc_listen", "peer_listen", "data_listen", "admin_listen", "http_listen")
 

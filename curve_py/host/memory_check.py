@@ -10,14 +10,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from curve_py.discovery.host_layout import Layout
+from curve_py.base.types import log_bytes
+from curve_py.client.discovery.host_layout import Layout
 from curve_py.errors import CurveError
 from curve_py.host.record import DiskRecord
+from curve_py.parsing.sizes import format_size, parse_size
+from curve_py.parsing.user_files import read_toml
 from curve_py.rules.store_memory import CHECKSUM_CACHE_BYTES, memory_needed_bytes
 from curve_py.service.memory_limits import memory_limits
-from curve_py.sizes import format_size, parse_size
-from curve_py.types import log_bytes
-from curve_py.user_files import read_toml
 
 RESERVED_BYTES = 512 * 1024**2  # for the kernel, a metaserver and the node agent
 

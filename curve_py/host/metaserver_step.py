@@ -9,9 +9,9 @@ from __future__ import annotations
 import time
 import uuid
 
+from curve_py.base.command_text import command_text
+from curve_py.client.discovery.host_layout import METASERVER_PORTS
 from curve_py.client.members.operations import ListedMetaserver
-from curve_py.command_text import command_text
-from curve_py.discovery.host_layout import METASERVER_PORTS
 from curve_py.errors import ConflictError, ExistsError
 from curve_py.host.host import WAIT_SECONDS, Host
 from curve_py.host.network import check_ports, listen_addresses

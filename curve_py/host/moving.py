@@ -15,23 +15,22 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from curve_py import clock
 from curve_py.access.credential import Credential
-from curve_py.addresses import parse_address
+from curve_py.base import clock
+from curve_py.base.files import write_durably
 from curve_py.client import Cluster
-from curve_py.discovery.client_settings import read_client_settings
-from curve_py.discovery.host_layout import Layout
-from curve_py.discovery.resolve import check_no_other_key
+from curve_py.client.discovery.client_settings import read_client_settings
+from curve_py.client.discovery.host_layout import Layout
+from curve_py.client.discovery.resolve import check_no_other_key
 from curve_py.errors import ConflictError, CurveError, CurveTimeoutError, InvalidError
-from curve_py.files import write_durably
 from curve_py.host import network
 from curve_py.host.host import WAIT_SECONDS, locked, not_joined
 from curve_py.host.record import HostRecord
 from curve_py.host.services import Services
 from curve_py.local.settings_files import read_settings, rewrite, with_key
+from curve_py.parsing.addresses import parse_address, split_address
+from curve_py.parsing.user_files import read_toml
 from curve_py.proto import membership_pb2, meta_pb2
-from curve_py.user_files import read_toml
-from curve_py.volume_map import split_address
 
 MOVES_MAX = 1000
 _LEADER_SECONDS = 20  # for a metaserver's start and an election

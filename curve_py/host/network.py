@@ -12,7 +12,6 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import urllib3
 
-from curve_py.addresses import is_loopback, numeric_address, parse_address, source_address
 from curve_py.client import Cluster
 from curve_py.errors import (
     ConfigError,
@@ -22,6 +21,13 @@ from curve_py.errors import (
     UnauthenticatedError,
     UnavailableError,
     UnsupportedError,
+)
+from curve_py.parsing.addresses import (
+    is_loopback,
+    numeric_address,
+    parse_address,
+    source_address,
+    split_address,
 )
 from curve_py.proto.join_pb2 import IssueJoinTokenRequest
 from curve_py.service.joining import (
@@ -34,7 +40,6 @@ from curve_py.service.joining import (
     NodeClaim,
     NodeGrant,
 )
-from curve_py.volume_map import split_address
 
 # Addresses for documentation (RFC 5737, RFC 3849) select the default route. Nothing is sent.
 _DEFAULT_ROUTES = ("203.0.113.1:9", "[2001:db8::1]:9")

@@ -12,9 +12,9 @@ import shutil
 from collections.abc import Sequence
 from pathlib import Path
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.client import ChunkserverInfo
-from curve_py.discovery.host_layout import chunkserver_ports
+from curve_py.client.discovery.host_layout import chunkserver_ports
 from curve_py.errors import ConflictError, CurveError, InvalidError, NotFoundError
 from curve_py.host.disks import find_stores, is_same, live_disks, store_path
 from curve_py.host.host import Host
@@ -22,7 +22,7 @@ from curve_py.host.network import check_ports, listen_addresses
 from curve_py.host.partitions import erase_headers, find_partitions, whole_disk
 from curve_py.host.record import DiskRecord
 from curve_py.linux.programs import run_program
-from curve_py.user_files import expand_home, read_toml
+from curve_py.parsing.user_files import expand_home, read_toml
 
 _PREFIX_CHARACTERS_MIN = 4
 _EXIT_SECONDS = 30

@@ -10,12 +10,12 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from curve_py.command_text import command_text
-from curve_py.discovery.host_layout import Layout
+from curve_py.base.command_text import command_text
+from curve_py.base.types import log_bytes
+from curve_py.client.discovery.host_layout import Layout
 from curve_py.errors import UnavailableError
 from curve_py.host.record import DiskRecord
 from curve_py.linux.programs import run_program
-from curve_py.types import log_bytes
 
 # To tell the kernel, sfdisk first syncs all file systems, so it would hang behind any stalled one.
 _SFDISK = ("--quiet", "--lock", "--no-tell-kernel")

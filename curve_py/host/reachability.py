@@ -15,16 +15,16 @@ import os
 import socket
 from collections.abc import Collection, Iterable, Sequence
 
-from curve_py.discovery.host_layout import METASERVER_PORTS, SERVICE_PORTS, chunkserver_ports
+from curve_py.base.types import SHARE_PORTS
+from curve_py.client.discovery.host_layout import METASERVER_PORTS, SERVICE_PORTS, chunkserver_ports
 from curve_py.errors import ConflictError, UnavailableError
 from curve_py.host.host import Host
 from curve_py.host.network import check_ports
 from curve_py.host.record import DiskRecord
 from curve_py.linux.firewall import find_firewall, port_spans
+from curve_py.parsing.addresses import split_address
 from curve_py.proto.membership_pb2 import TryConnectionsRequest
 from curve_py.service.reaching import connection_failures, lose_large_packets
-from curve_py.types import SHARE_PORTS
-from curve_py.volume_map import split_address
 
 _ADDRESSES_MAX = 256  # each takes a descriptor
 _OTHER_FIREWALLS = "Allow the connections of docs/reference/ports.md in all firewalls on the way."

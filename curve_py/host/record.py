@@ -11,8 +11,8 @@ from typing import Literal
 
 from pydantic import BaseModel, ValidationError
 
+from curve_py.base.files import write_durably
 from curve_py.errors import ConfigError
-from curve_py.files import write_durably
 
 
 class DiskRecord(BaseModel):

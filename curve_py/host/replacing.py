@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from curve_py.base.command_text import command_text
 from curve_py.client import ChunkserverInfo
-from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, NotFoundError
 from curve_py.host import own_disks
 from curve_py.host.chunkserver_step import set_up_chunkserver
@@ -21,7 +21,7 @@ from curve_py.host.host import Host
 from curve_py.host.record import DiskRecord
 from curve_py.host.retiring import Consent, await_empty, retire_stores, settled_stores
 from curve_py.host.taking_back import check_taken_back
-from curve_py.user_files import read_toml
+from curve_py.parsing.user_files import read_toml
 
 _DETECTED_CLASSES = ("nvme", "ssd", "hdd")
 

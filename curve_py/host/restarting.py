@@ -19,22 +19,23 @@ from pathlib import Path
 
 import urllib3
 
-from curve_py import _native, clock
+from curve_py import _native
+from curve_py.base import clock
 from curve_py.client.agent import AgentClient
-from curve_py.discovery.host_layout import SERVICE_PORTS, Layout
+from curve_py.client.discovery.host_layout import SERVICE_PORTS, Layout
 from curve_py.errors import CurveError, UnavailableError
-from curve_py.export_control.export_unit import export_services, refusal_of, restart_obstacle
 from curve_py.host.doctor import choose
 from curve_py.host.host import locked
 from curve_py.host.network import listen_addresses
 from curve_py.host.record import HostRecord
 from curve_py.host.services import Services, kind_of, unit_name
 from curve_py.linux.programs import run_program
+from curve_py.local.exports.export_unit import export_services, refusal_of, restart_obstacle
 from curve_py.local.processes import clean_environment, console_script
 from curve_py.local.settings_files import set_key
+from curve_py.parsing.user_files import read_toml
 from curve_py.proto import agent_pb2
 from curve_py.proto import host_pb2 as pb
-from curve_py.user_files import read_toml
 
 # By then the metaservers have heard of the restart, so the health that they report is current.
 _SETTLE_SECONDS = 10.0

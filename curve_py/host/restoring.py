@@ -13,16 +13,16 @@ from pathlib import Path
 
 from curve_py.access.credential import Credential
 from curve_py.client.core import calls
-from curve_py.discovery.host_layout import METASERVER_PORTS, Layout
+from curve_py.client.discovery.host_layout import METASERVER_PORTS, Layout
 from curve_py.errors import ConflictError, InvalidError
 from curve_py.host.disks import find_stores, resolved
 from curve_py.host.network import listen_addresses
 from curve_py.host.record import MetaserverRecord
+from curve_py.parsing.addresses import split_address
 from curve_py.proto.meta_pb2 import GetNodeStatusRequest, NodeStatus
 from curve_py.service.joining import JoinToken
 from curve_py.service.meta_client import MetaClient
 from curve_py.service.restore_mark import RESTORE_MARK
-from curve_py.volume_map import split_address
 
 NEXT_STEP = "When all chunkservers run, restore with: curve metadata restore"
 

@@ -11,11 +11,11 @@ import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from curve_py import clock
 from curve_py.access.key import Role
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
 from curve_py.client import ChunkserverInfo, Cluster
 from curve_py.client.members.operations import ListedMetaserver
-from curve_py.command_text import command_text
 from curve_py.errors import (
     ConflictError,
     CurveError,
@@ -29,8 +29,8 @@ from curve_py.host.retiring_services import (
     retire_services,
     services_of,
 )
+from curve_py.parsing.addresses import split_address
 from curve_py.proto.host_pb2 import ListHostsRequest
-from curve_py.volume_map import split_address
 
 _POLL_SECONDS = 0.5
 _REPORT_SECONDS = 15.0

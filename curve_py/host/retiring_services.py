@@ -10,9 +10,9 @@ from collections.abc import Collection
 
 from curve_py.access.host_keys import SERVICE_ROLES, host_key_name
 from curve_py.access.key import Role
+from curve_py.base.command_text import command_text
 from curve_py.client import Cluster
 from curve_py.client.access.keys import KeyInfo
-from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, NotFoundError
 
 _DOWN_SECONDS = 30.0

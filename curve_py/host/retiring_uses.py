@@ -12,9 +12,9 @@ import contextlib
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
+from curve_py.base.command_text import command_text
 from curve_py.client import Cluster, VolumeInfo
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.holders import is_task

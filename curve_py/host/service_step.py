@@ -21,13 +21,13 @@ import urllib3
 from curve_py.access.credential import Credential
 from curve_py.access.host_keys import host_key_name, host_key_subject
 from curve_py.access.key import PRIVATE_KEY_BYTES, Key, Role
-from curve_py.addresses import numeric_address, parse_address
+from curve_py.base.types import NAME_CHARACTERS_MAX
 from curve_py.client import Cluster
 from curve_py.client.access.keys import own_key, public_half, register_key
 from curve_py.client.access.security import prepare_for_keys
 from curve_py.client.core import calls
-from curve_py.discovery.client_settings import read_client_settings
-from curve_py.discovery.host_layout import SERVICE_PORTS, Layout
+from curve_py.client.discovery.client_settings import read_client_settings
+from curve_py.client.discovery.host_layout import SERVICE_PORTS, Layout
 from curve_py.errors import (
     ConfigError,
     ConflictError,
@@ -39,9 +39,8 @@ from curve_py.host import network, reachability
 from curve_py.host.host import Host
 from curve_py.linux.programs import find_programs
 from curve_py.local.settings_files import set_key
-from curve_py.types import NAME_CHARACTERS_MAX
-from curve_py.user_files import read_toml
-from curve_py.volume_map import split_address
+from curve_py.parsing.addresses import numeric_address, parse_address, split_address
+from curve_py.parsing.user_files import read_toml
 
 _ASK_SECONDS = 2.0
 

@@ -19,14 +19,14 @@ from collections.abc import Mapping
 from importlib import resources
 from pathlib import Path
 
-from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.access.files import write_file
 from curve_py.access.key import Key
 from curve_py.access.keyring import Keyring
-from curve_py.discovery.host_layout import Layout
+from curve_py.base import clock
+from curve_py.base.files import sync_folder, write_durably
+from curve_py.client.discovery.host_layout import Layout
 from curve_py.errors import ConfigError, CurveTimeoutError, UnavailableError, UnsupportedError
-from curve_py.files import sync_folder, write_durably
 from curve_py.linux import io_uring
 from curve_py.linux.programs import find_program, run_program
 from curve_py.local.processes import clean_environment, console_script

@@ -20,13 +20,14 @@ from curve_py.access.host_keys import SERVICE_ROLES
 from curve_py.access.key import PRIVATE_KEY_BYTES, Key
 from curve_py.access.keyring import SECRET_BYTES, Authority, Keyring
 from curve_py.access.steps import new_keyring
+from curve_py.base.command_text import command_text
+from curve_py.base.types import NODE_CHARACTERS_MAX, uuid_text
 from curve_py.client import Cluster
 from curve_py.client.access.keys import own_key, public_half
 from curve_py.client.agent import AgentClient
 from curve_py.client.core import calls
-from curve_py.command_text import command_text
-from curve_py.discovery.client_settings import read_client_settings
-from curve_py.discovery.host_layout import (
+from curve_py.client.discovery.client_settings import read_client_settings
+from curve_py.client.discovery.host_layout import (
     METASERVER_PORTS,
     SERVICE_PORTS,
     Layout,
@@ -45,11 +46,10 @@ from curve_py.host.service_step import ServiceStep
 from curve_py.host.services import Services, unit_name
 from curve_py.host.standing import DiskUse, Standing, check_not_removed, disk_uses, removed_services
 from curve_py.host.taking_back import check_taken_back
+from curve_py.parsing.addresses import split_address
 from curve_py.proto.meta_pb2 import NODE_ROLE_LEADER, NodeStatus
 from curve_py.rules.pool_settings import parse_disk_class
 from curve_py.service.joining import NEW_TOKEN, Credentials, JoinToken, NodeClaim, token_remedy
-from curve_py.types import NODE_CHARACTERS_MAX, uuid_text
-from curve_py.volume_map import split_address
 
 _START_OVER = "To start over, run `curve leave`."
 

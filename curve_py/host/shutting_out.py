@@ -16,8 +16,8 @@ from curve_py.client.access import security
 from curve_py.client.access.keys import KeyInfo
 from curve_py.client.core import calls
 from curve_py.errors import ConflictError, CurveError, CurveTimeoutError, UnauthenticatedError
+from curve_py.parsing.addresses import split_address
 from curve_py.proto.host_pb2 import ListHostsRequest, OrderHostRequest
-from curve_py.volume_map import split_address
 
 _STEP_SECONDS = 20.0
 _ANSWER_SECONDS = 10.0

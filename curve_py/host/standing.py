@@ -8,14 +8,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from curve_py.access.host_keys import SERVICE_ROLES, host_key_name
+from curve_py.base.command_text import command_text
 from curve_py.client import PoolInfo
-from curve_py.command_text import command_text
 from curve_py.errors import ConflictError
 from curve_py.host.disks import live_disks
 from curve_py.host.host import Host
 from curve_py.host.own_disks import store_of
 from curve_py.host.record import DiskRecord
-from curve_py.user_files import read_toml
+from curve_py.parsing.user_files import read_toml
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,11 +16,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 
+from curve_py.base.command_text import command_text
+from curve_py.base.version import VERSION
 from curve_py.client import Cluster
 from curve_py.client.chunkservers.stops import end_turn, gather, request_stop
 from curve_py.client.core.calls import run
-from curve_py.command_text import command_text
-from curve_py.discovery.host_layout import METASERVER_PORTS, chunkserver_ports
+from curve_py.client.discovery.host_layout import METASERVER_PORTS, chunkserver_ports
 from curve_py.errors import (
     ConflictError,
     CurveError,
@@ -30,11 +31,10 @@ from curve_py.errors import (
 )
 from curve_py.host.restarting import HostServices
 from curve_py.host.services import kind_of
+from curve_py.parsing.addresses import split_address
 from curve_py.proto import host_pb2 as pb
 from curve_py.proto import meta_pb2
 from curve_py.rules.stopping import Server, stragglers
-from curve_py.version import VERSION
-from curve_py.volume_map import split_address
 
 # The kinds after the metaservers, and the findings of `curve health` that hold each of them up.
 _LATER_KINDS = {

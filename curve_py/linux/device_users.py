@@ -24,7 +24,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 
 NAMED_MAX = 6
 _COMMAND = (sys.executable, "-IS", __file__)

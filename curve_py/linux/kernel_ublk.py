@@ -16,7 +16,7 @@ import struct
 from pathlib import Path
 from typing import NamedTuple
 
-from curve_py.types import BLOCK_BYTES, SECTOR_BYTES
+from curve_py.base.types import BLOCK_BYTES, SECTOR_BYTES
 
 CONTROL = "/dev/ublk-control"
 QUEUE_DEPTH = 256

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from curve_py.errors import InvalidError
-from curve_py.sizes import format_size, parse_size
+from curve_py.parsing.sizes import format_size, parse_size
 
 KERNEL_BYTES = 128 << 10
 BYTES_MAX = 64 << 20

@@ -10,8 +10,8 @@ import struct
 from dataclasses import dataclass
 from pathlib import Path
 
+from curve_py.base.types import uuid_text
 from curve_py.linux.programs import run_program
-from curve_py.types import uuid_text
 
 # The magics of a superblock and of a WAL's anchor, and the places of their two copies
 # (docs/formats/store.md, wal.md).

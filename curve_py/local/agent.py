@@ -17,11 +17,12 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from curve_py.access.credential import Credential
+from curve_py.base.command_text import command_text
+from curve_py.base.files import write_durably
 from curve_py.client.agent import AgentClient
-from curve_py.command_text import command_text
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.discovery.host_layout import Layout
-from curve_py.discovery.resolve import (
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.host_layout import Layout
+from curve_py.client.discovery.resolve import (
     chosen_agent_socket,
     given_credential,
     given_key_file,
@@ -35,14 +36,13 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
-from curve_py.files import write_durably
 from curve_py.local.borrowed_rights import SECRET_IDENTITY, check_may_direct, identity
 from curve_py.local.processes import AGENT, AGENT_SECONDS, STOP_SECONDS, Processes, console_script
 from curve_py.local.relocation import check_service_config
 from curve_py.local.settings_files import read_settings, with_key
 from curve_py.local.siblings import find_host_agent, find_siblings, record_cluster_id
+from curve_py.parsing.user_files import expand_home, read_toml
 from curve_py.service import memory
-from curve_py.user_files import expand_home, read_toml
 
 ENV_SOCKET = "CURVE_AGENT"
 START_SECONDS = 30.0

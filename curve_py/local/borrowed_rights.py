@@ -11,7 +11,7 @@ from curve_py.access.credential import Credential
 from curve_py.access.key import Key, Role
 from curve_py.client import Cluster
 from curve_py.client.core.calls import run
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ForbiddenError, NotFoundError
 
 SECRET_IDENTITY = "secret"

@@ -16,16 +16,18 @@ import shutil
 import time
 from collections.abc import Callable, Iterator, Mapping
 
-from curve_py import clock
 from curve_py.access.credential import Credential
-from curve_py.command_text import command_text
-from curve_py.discovery.directory import (
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
+from curve_py.base.files import write_durably
+from curve_py.base.types import log_bytes, new_uuid, uuid_text
+from curve_py.client.discovery.directory import (
     ClusterDirectory,
     Description,
     LocalChunkserver,
     LocalMetaserver,
 )
-from curve_py.discovery.origin import check_not_displaced, place_record
+from curve_py.client.discovery.origin import check_not_displaced, place_record
 from curve_py.errors import (
     BusyError,
     ConfigError,
@@ -36,18 +38,16 @@ from curve_py.errors import (
     NoSpaceError,
     UnavailableError,
 )
-from curve_py.files import write_durably
 from curve_py.local.ports import free_addresses
 from curve_py.local.processes import AGENT, SHARE_SERVER, Processes, console_script
 from curve_py.local.running import listens
 from curve_py.local.share_files import remove_share_server_files
+from curve_py.parsing.sizes import format_size
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.incarnation import INCARNATION_FILE
 from curve_py.service.meta_client import MetaClient
 from curve_py.service.restore_mark import RESTORE_MARK
 from curve_py.service.secret import create_secret
-from curve_py.sizes import format_size
-from curve_py.types import log_bytes, new_uuid, uuid_text
 
 DEFAULT_POOL = "default"
 COPYSETS = 64

@@ -14,16 +14,16 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from curve_py.discovery.directory import (
+from curve_py.base.files import write_durably
+from curve_py.client.discovery.directory import (
     ClusterDirectory,
     Description,
     LocalMetaserver,
     state_directory,
 )
-from curve_py.discovery.origin import find_origin, place_record
-from curve_py.discovery.resolve import ENV_METASERVERS, check_no_other_key
+from curve_py.client.discovery.origin import find_origin, place_record
+from curve_py.client.discovery.resolve import ENV_METASERVERS, check_no_other_key
 from curve_py.errors import InvalidError
-from curve_py.files import write_durably
 
 
 def check_meant(directory: Path | None) -> None:

@@ -11,14 +11,14 @@ import tomllib
 from dataclasses import replace
 from pathlib import Path
 
+from curve_py.client.discovery.directory import ClusterDirectory, Description
 from curve_py.client.members.api import Metaservers
 from curve_py.client.members.operations import WAIT_SECONDS, MetaserverList
-from curve_py.discovery.directory import ClusterDirectory, Description
 from curve_py.errors import CurveTimeoutError, UnavailableError
 from curve_py.local.cluster import LocalCluster
 from curve_py.local.processes import console_script
 from curve_py.local.settings_files import set_key
-from curve_py.user_files import read_toml
+from curve_py.parsing.user_files import read_toml
 
 
 class LocalMetaservers:

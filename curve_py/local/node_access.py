@@ -18,7 +18,7 @@ from curve_py.client.access import keys
 from curve_py.client.agent import AgentClient
 from curve_py.client.core import attachment
 from curve_py.client.core.calls import run
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ForbiddenError, InvalidError, NotFoundError
 from curve_py.proto import agent_pb2 as pb
 from curve_py.records.volumes import PublicationInfo

@@ -19,8 +19,8 @@ from collections.abc import Container, Iterator
 from pathlib import Path
 from typing import IO
 
+from curve_py.base.types import SHARE_PORTS
 from curve_py.errors import UnavailableError
-from curve_py.types import SHARE_PORTS
 
 LOOPBACK = "127.0.0.1"
 _FIRST_PORT = 10_000

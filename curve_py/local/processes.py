@@ -20,13 +20,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from pathlib import Path
 
-from curve_py import clock
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.discovery.origin import find_origin, is_same_file
-from curve_py.discovery.place import place_variables
+from curve_py.base import clock
+from curve_py.base.files import write_durably
+from curve_py.base.types import ENV_POLL_US, ENV_PREFIX
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.origin import find_origin, is_same_file
+from curve_py.client.discovery.place import place_variables
 from curve_py.errors import ConfigError, CurveTimeoutError, UnavailableError
-from curve_py.files import write_durably
-from curve_py.types import ENV_POLL_US, ENV_PREFIX
 
 AGENT = "agent"  # the node agent
 SHARE_SERVER = "share-server"

@@ -18,7 +18,7 @@ from curve_py.access.files import write_file
 from curve_py.access.keyring import SECRET_BYTES, Keyring
 from curve_py.access.protection import check_protection
 from curve_py.access.steps import RETIRED_MAX
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 
 
 def stage_keyring(directory: ClusterDirectory, secret_files: Iterable[Path]) -> bool:

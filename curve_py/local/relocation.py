@@ -21,9 +21,10 @@ from typing import Any
 
 from curve_py.access.files import read_file
 from curve_py.access.key import Key
-from curve_py.command_text import command_text
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.discovery.origin import (
+from curve_py.base.command_text import command_text
+from curve_py.base.files import sync_folder, write_durably
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.origin import (
     Origin,
     find_origin,
     holds_same_cluster,
@@ -32,16 +33,15 @@ from curve_py.discovery.origin import (
     place_record,
 )
 from curve_py.errors import ConfigError, ConflictError, CurveError
-from curve_py.files import sync_folder, write_durably
-from curve_py.lists import split_list
 from curve_py.local.ports import free_addresses, is_free
 from curve_py.local.processes import AGENT, SHARE_SERVER, Processes
 from curve_py.local.rekeying import install_keyring, stage_keyring
 from curve_py.local.settings_files import with_strings
 from curve_py.local.share_files import remove_share_server_files
+from curve_py.parsing.addresses import split_address
+from curve_py.parsing.lists import split_list
+from curve_py.parsing.user_files import expand_home, read_toml
 from curve_py.service.incarnation import INCARNATION_FILE, Incarnation, read_incarnation
-from curve_py.user_files import expand_home, read_toml
-from curve_py.volume_map import split_address
 
 _PLACE_KEYS = ("data_dir", "store_path", "wal_device", "data_device", "directory", "socket")
 _FOLDERS = ("etc", "log", "run", "run/exports", "data", AGENT, SHARE_SERVER)

@@ -9,8 +9,8 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.discovery.resolve import check_no_other_key
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.resolve import check_no_other_key
 from curve_py.errors import ConflictError, UnavailableError
 from curve_py.local.cluster import LocalCluster
 

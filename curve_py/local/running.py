@@ -6,11 +6,11 @@ from __future__ import annotations
 
 import socket
 
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.discovery.origin import check_not_displaced
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.origin import check_not_displaced
 from curve_py.errors import UnavailableError
 from curve_py.local.processes import Processes
-from curve_py.volume_map import split_address
+from curve_py.parsing.addresses import split_address
 
 _CONNECT_SECONDS = 1.0
 

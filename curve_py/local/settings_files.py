@@ -12,9 +12,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from curve_py.base.files import write_durably
 from curve_py.errors import ConfigError
-from curve_py.files import write_durably
-from curve_py.user_files import decode_text, read_toml
+from curve_py.parsing.user_files import decode_text, read_toml
 
 
 def read_settings(path: Path) -> str:

@@ -12,7 +12,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError
 from curve_py.linux.programs import run_with_limit
 from curve_py.local.processes import SHARE_SERVER

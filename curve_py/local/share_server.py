@@ -17,15 +17,15 @@ from pathlib import Path
 from curve_py.client import Cluster
 from curve_py.client.agent import AgentClient
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, UnsupportedError
 from curve_py.linux.distribution import install_remedy
 from curve_py.local.agent import LocalAgent, may_make_devices
 from curve_py.local.processes import AGENT_SECONDS, SHARE_SERVER, Processes, console_script
 from curve_py.local.relocation import check_service_config
 from curve_py.local.share_files import ready_file, unmount_shares
+from curve_py.parsing.user_files import read_toml
 from curve_py.proto.meta_pb2 import UnpublishVolumeRequest
-from curve_py.user_files import read_toml
 
 START_SECONDS = 30.0
 _STOP_SECONDS = 3  # for moving its shares; on one machine, there is usually no other server

@@ -12,15 +12,15 @@ import contextlib
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 
-from curve_py.discovery.client_settings import read_client_settings
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.discovery.host_layout import Layout
-from curve_py.discovery.resolve import resolve
+from curve_py.base.files import write_durably
+from curve_py.base.types import uuid_text
+from curve_py.client.discovery.client_settings import read_client_settings
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.host_layout import Layout
+from curve_py.client.discovery.resolve import resolve
 from curve_py.errors import CurveError
-from curve_py.files import write_durably
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import MetaClient
-from curve_py.types import uuid_text
 
 _CLUSTER_ID_FILE = "cluster-id"
 

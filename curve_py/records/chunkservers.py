@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from curve_py.base.features import feature_names
+from curve_py.base.types import uuid_bytes, uuid_text
 from curve_py.errors import InvalidError
-from curve_py.features import feature_names
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.by_name import record_from
-from curve_py.types import uuid_bytes, uuid_text
 
 
 def store_id_bytes(text: str) -> bytes:

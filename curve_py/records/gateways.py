@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from curve_py.nvme import connect_command
 from curve_py.proto import gateway_pb2 as pb
 from curve_py.records.by_name import record_from
+from curve_py.records.nvme import connect_command
 
 _PATH_STATES = {
     pb.PATH_STATE_DOWN: "down",

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from curve_py.base.types import copyset_text, uuid_text
 from curve_py.proto import common_pb2 as common
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.by_name import record_from
 from curve_py.records.chunkservers import CHUNKSERVER_STATES
 from curve_py.records.transfers import TransferInfo, transfer_info
-from curve_py.types import copyset_text, uuid_text
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from curve_py.proto import share_pb2 as pb
 from curve_py.records.by_name import record_from
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from curve_py.base.types import POLICY_MARK
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.records.by_name import record_from
 from curve_py.records.transfers import BackupPlan, Deletions, backup_plan, deletions
-from curve_py.types import POLICY_MARK
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from curve_py.features import feature_names
+from curve_py.base.features import feature_names
+from curve_py.base.types import uuid_text
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.by_name import record_from
 from curve_py.records.chunkservers import ChunkserverInfo, chunkserver_info
 from curve_py.records.replicas import RecoveryInfo, recovery_info
-from curve_py.types import uuid_text
 
 
 @dataclass(frozen=True, slots=True)

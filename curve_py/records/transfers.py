@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from curve_py.base.types import POLICY_MARK
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.records.by_name import record_from
-from curve_py.types import POLICY_MARK
 
 
 @dataclass(frozen=True, slots=True)

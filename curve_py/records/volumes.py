@@ -7,13 +7,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from curve_py.base.types import SECTOR_BYTES, uuid_text
 from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import qos_pb2
-from curve_py.qos import NO_LIMITS, QosLimits
 from curve_py.records.by_name import record_from
+from curve_py.records.qos import NO_LIMITS, QosLimits
 from curve_py.records.snapshots import ScheduleInfo, is_snapshot_name, schedule_info
-from curve_py.types import SECTOR_BYTES, uuid_text
 
 
 class AttachMode(StrEnum):
@@ -139,7 +139,7 @@ def qos_limits(message: qos_pb2.QosLimits) -> QosLimits:
 
 
 def origin_info(message: pb.VolumeOrigin) -> OriginInfo:
-    """An image's version is the text of a Pin (curve_py/sources/pin.py)."""
+    """An image's version is the text of a Pin (curve_py/transfers/sources/pin.py)."""
     pinned = dict(re.findall('"(format|sha256)":"([0-9a-z]+)"', message.version))
     image_format, sha256 = pinned.get("format", message.format), pinned.get("sha256", "")
     return record_from(OriginInfo, message, format=image_format, sha256=sha256)

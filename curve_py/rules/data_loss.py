@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from curve_py.chart import curve_command
+from curve_py.base.chart import curve_command
 
 LOST_HEALTH = "data lost"  # of a volume's condition
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from curve_py.errors import ConflictError
 
 

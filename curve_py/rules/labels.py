@@ -11,8 +11,7 @@ import hashlib
 import re
 from collections.abc import Iterable, Mapping
 
-from curve_py.errors import InvalidError
-from curve_py.types import (
+from curve_py.base.types import (
     CLAIM_LABEL,
     ENCRYPTED_LABEL,
     LABELS_CHARACTERS_MAX,
@@ -20,6 +19,7 @@ from curve_py.types import (
     LOSS_LABEL,
     REPAIR_LABEL,
 )
+from curve_py.errors import InvalidError
 
 _CONDITION_FORMS = "Write KEY=VALUE, KEY!=VALUE or KEY."
 _QUOTES = "\"'\u2018\u2019\u201c\u201d"

@@ -8,11 +8,11 @@ from __future__ import annotations
 import re
 from fractions import Fraction
 
-from curve_py.durations import parse_duration
+from curve_py.base.types import SECTOR_BYTES
 from curve_py.errors import InvalidError
+from curve_py.parsing.durations import parse_duration
+from curve_py.parsing.sizes import parse_size, refuse_increment
 from curve_py.proto import meta_pb2 as pb
-from curve_py.sizes import parse_size, refuse_increment
-from curve_py.types import SECTOR_BYTES
 
 ACCEPT_RISK = "To accept that, give --accept-risk."  # the remedy of each such refusal
 DISK_CLASS_CHARACTERS_MAX = 32

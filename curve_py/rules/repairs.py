@@ -12,8 +12,8 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from enum import StrEnum
 
-from curve_py.chart import curve_command
-from curve_py.types import REPAIR_LABEL
+from curve_py.base.chart import curve_command
+from curve_py.base.types import REPAIR_LABEL
 
 REQUEST_MINUTES = 15  # the kubelet repeats a failed mount at least every two minutes
 RUN_HOURS = 25  # longer than a checker may run

@@ -10,8 +10,8 @@ from collections.abc import Collection
 from collections.abc import Set as AbstractSet
 from typing import Protocol
 
+from curve_py.base.types import BLOCK_BYTES
 from curve_py.proto.common_pb2 import StoreUsage
-from curve_py.types import BLOCK_BYTES
 
 # No version of a store reports its reserve (R8), so these repeat native/chunkstore/open.cc.
 _RESERVE_PERCENT = 2

@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
+from curve_py.base.types import copyset_text
 from curve_py.errors import ConflictError, CurveError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
-from curve_py.types import copyset_text
 
 LAG_ENTRIES_MAX = 1024  # a follower under load is always behind by the writes in flight
 

@@ -16,9 +16,9 @@ import ssl
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Authority
+from curve_py.base import clock
 
 HANDSHAKE_SECONDS = 10.0
 HANDSHAKES_MAX = 2048

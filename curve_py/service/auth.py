@@ -19,12 +19,12 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any, Protocol
 from urllib.parse import quote, unquote
 
-from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.access.key import Key
+from curve_py.base import clock
+from curve_py.base.types import CLOCK_WINDOW_MS
 from curve_py.errors import CurveError, UnauthenticatedError, UnavailableError
 from curve_py.service.callers import Caller
-from curve_py.types import CLOCK_WINDOW_MS
 
 AUTH_VERSION = "2"
 SERVER_ID = re.compile(r"[0-9a-f]{32}")

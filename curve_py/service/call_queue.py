@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter, OrderedDict
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import BusyError
 
 # Signs of life, and the calls for which a user's I/O waits. All are cheap.

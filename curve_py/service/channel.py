@@ -21,17 +21,17 @@ from typing import Any
 import grpc
 import grpc.aio
 
-from curve_py import clock
 from curve_py.access.anchors import anchors
 from curve_py.access.credential import Credential
 from curve_py.access.server_name import SERVER_NAME
+from curve_py.base import clock
 from curve_py.errors import InvalidError
+from curve_py.parsing.addresses import split_address
 from curve_py.service.callers import actor_metadata
 from curve_py.service.channel_watch import watch
 from curve_py.service.connection_options import Options, channel_options
 from curve_py.service.forks import before_connecting
 from curve_py.service.signer import Signer
-from curve_py.volume_map import split_address
 
 MESSAGE_BYTES_MAX = 64 * 1024 * 1024  # 150,000 copysets with their replicas
 _RESENDS_MAX = 3

@@ -10,7 +10,7 @@ import threading
 import weakref
 from collections.abc import Callable
 
-from curve_py import supervisor
+from curve_py.base import supervisor
 
 INTERVAL_SECONDS = 1.0
 

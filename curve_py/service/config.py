@@ -34,12 +34,12 @@ from pydantic_settings import (
     SettingsConfigDict,
 )
 
-from curve_py.addresses import numeric_address, parse_address, parse_addresses
-from curve_py.arguments import Parser, unique_keys
+from curve_py.base.types import ENV_POLL_US, ENV_PREFIX, uuid_bytes
 from curve_py.errors import ConfigError, CurveError
-from curve_py.sizes import parse_rate, parse_sector_size, parse_size
-from curve_py.types import ENV_POLL_US, ENV_PREFIX, uuid_bytes
-from curve_py.user_files import expand_home, read_toml
+from curve_py.parsing.addresses import numeric_address, parse_address, parse_addresses
+from curve_py.parsing.arguments import Parser, unique_keys
+from curve_py.parsing.sizes import parse_rate, parse_sector_size, parse_size
+from curve_py.parsing.user_files import expand_home, read_toml
 
 
 def for_pydantic(parse: Callable[[Any], Any]) -> Callable[[Any], Any]:

@@ -16,9 +16,9 @@ import json
 import os
 from pathlib import Path
 
-from curve_py import clock
-from curve_py.files import state_folder
-from curve_py.types import CRASH_LOOP_SECONDS
+from curve_py.base import clock
+from curve_py.base.files import state_folder
+from curve_py.base.types import CRASH_LOOP_SECONDS
 
 LOOP_CRASHES = 3
 CALM_SECONDS_MIN = 60

@@ -18,7 +18,7 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from curve_py import supervisor
+from curve_py.base import supervisor
 from curve_py.proto.common_pb2 import DiskFault
 
 PROBE_OFFSET_BYTES = 32 * 1024  # between the two superblocks of the data, or anchors of a WAL

@@ -15,8 +15,9 @@ from typing import Any
 import grpc
 import grpc.aio
 
-from curve_py import clock
 from curve_py.access.credential import Credential
+from curve_py.base import clock
+from curve_py.base.host_errors import explain, host_error
 from curve_py.errors import (
     CurveError,
     CurveTimeoutError,
@@ -26,7 +27,6 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
-from curve_py.host_errors import explain, host_error
 from curve_py.proto.meta_pb2 import VolumeMapEvent
 from curve_py.service.auth import KEY_SERVER, Gatekeeper, Verifier, WrongServerError, key_name
 from curve_py.service.call_queue import CallQueue

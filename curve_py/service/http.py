@@ -24,12 +24,12 @@ from starlette.responses import JSONResponse, Response
 from starlette.types import Receive, Scope, Send
 from uvicorn.middleware.proxy_headers import ProxyHeadersMiddleware
 
-from curve_py import supervisor
 from curve_py.access.credential import Credential
+from curve_py.base import supervisor
+from curve_py.base.host_errors import listen_remedy
 from curve_py.errors import ConfigError
-from curve_py.host_errors import listen_remedy
+from curve_py.parsing.addresses import split_address
 from curve_py.service.acceptor import Acceptor, OwnCertificates, bound_socket
-from curve_py.volume_map import split_address
 
 _GRACE_SECONDS = 2  # for answers under way when it ends
 _RETRY_SECONDS = 2

@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from curve_py.errors import ConfigError
-from curve_py.user_files import read_json
+from curve_py.parsing.user_files import read_json
 
 INCARNATION_FILE = "incarnation.json"
 

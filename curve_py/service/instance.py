@@ -20,15 +20,15 @@ import socket
 from enum import StrEnum
 from pathlib import Path
 
-from curve_py import supervisor
-from curve_py.backoff import jittered
+from curve_py.base import supervisor
+from curve_py.base.backoff import jittered
+from curve_py.base.files import write_durably
+from curve_py.base.types import new_uuid
 from curve_py.errors import CurveError
-from curve_py.files import write_durably
 from curve_py.proto import common_pb2 as pb
 from curve_py.proto.meta_pb2 import HoldNameRequest, HoldNameResponse
 from curve_py.service.crashes import OWN_CRASHES
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.types import new_uuid
 
 _log = logging.getLogger(__name__)
 

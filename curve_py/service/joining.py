@@ -22,14 +22,14 @@ import jwt
 import pyrage
 from pyrage.x25519 import Identity, Recipient
 
-from curve_py import clock
 from curve_py.access.encoding import TEXT_BYTES_MAX, decode, encode
 from curve_py.access.host_keys import SERVICE_ROLES
 from curve_py.access.keyring import Keyring
 from curve_py.access.token_names import BY_INIT, token_name
-from curve_py.addresses import parse_addresses
-from curve_py.command_text import command_text
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
 from curve_py.errors import CurveError, ErrorKind, InvalidError, UnauthenticatedError, error_of_kind
+from curve_py.parsing.addresses import parse_addresses
 
 JOIN_PATH = "/join"
 MESSAGE_BYTES_MAX = 16 * 1024  # of a token and of a request

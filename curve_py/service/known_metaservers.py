@@ -17,10 +17,10 @@ import uuid
 from collections.abc import Sequence
 from pathlib import Path
 
-from curve_py import clock
-from curve_py.addresses import parse_addresses
+from curve_py.base import clock
+from curve_py.base.files import state_folder, write_durably
 from curve_py.errors import InvalidError
-from curve_py.files import state_folder, write_durably
+from curve_py.parsing.addresses import parse_addresses
 
 REFRESH_SECONDS = 5.0
 NOTICE_SECONDS = 12.0  # after so long, every running client has asked for the list again

@@ -17,9 +17,9 @@ import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.host_errors import explain, host_error
 from curve_py.errors import CurveError
-from curve_py.host_errors import explain, host_error
 from curve_py.service.crashes import OWN_CRASHES
 
 _log = logging.getLogger(__name__)

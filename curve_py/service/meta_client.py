@@ -17,9 +17,11 @@ from typing import Any
 
 import grpc
 
-from curve_py import clock, supervisor
 from curve_py.access.credential import Credential
-from curve_py.backoff import Backoff
+from curve_py.base import clock, supervisor
+from curve_py.base.backoff import Backoff
+from curve_py.base.host_errors import connect_remedy
+from curve_py.base.types import PROTOCOL_VERSION, new_uuid
 from curve_py.errors import (
     BusyError,
     CurveError,
@@ -31,7 +33,6 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
-from curve_py.host_errors import connect_remedy
 from curve_py.proto import (
     access_pb2,
     access_pb2_grpc,
@@ -56,7 +57,6 @@ from curve_py.service.forks import check_not_forked
 from curve_py.service.known_metaservers import KnownMetaservers, known_metaservers
 from curve_py.service.premises import assumed
 from curve_py.service.rpc_errors import from_rpc_error, is_answer
-from curve_py.types import PROTOCOL_VERSION, new_uuid
 
 DEFAULT_TIMEOUT_SECONDS = 30.0
 # One try of a call that is answered at once, so that a stopped server does not take all the time.

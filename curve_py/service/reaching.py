@@ -11,7 +11,7 @@ import struct
 import termios
 from collections.abc import Sequence
 
-from curve_py.volume_map import split_address
+from curve_py.parsing.addresses import split_address
 
 _SECONDS = 3.5  # enough for two repetitions of a lost SYN
 # Longer than any Ethernet frame. An HTTP server answers it, and a gRPC server hangs up.

@@ -18,7 +18,7 @@ import socket
 from dataclasses import dataclass
 from typing import cast
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import UnavailableError
 from curve_py.proto.health_pb2 import Crowding
 from curve_py.service.acceptor import unmapped

@@ -12,8 +12,8 @@ import logging
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Generic, Protocol, TypeVar
 
-from curve_py import clock, supervisor
-from curve_py.disk_faults import describe_fault
+from curve_py.base import clock, supervisor
+from curve_py.base.disk_faults import describe_fault
 from curve_py.errors import CurveError
 from curve_py.proto.common_pb2 import DiskFault
 from curve_py.service.config import StoreServerSettings

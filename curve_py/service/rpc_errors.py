@@ -12,6 +12,7 @@ from typing import Any, NoReturn
 
 import grpc
 
+from curve_py.base.host_errors import connect_remedy
 from curve_py.errors import (
     FAULTS,
     BusyError,
@@ -26,7 +27,6 @@ from curve_py.errors import (
     UnsupportedError,
     error_of_kind,
 )
-from curve_py.host_errors import connect_remedy
 from curve_py.proto import common_pb2 as pb
 
 KEY_ERROR = "curve-error-bin"

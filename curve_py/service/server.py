@@ -17,8 +17,9 @@ import grpc.aio
 from prometheus_client import CollectorRegistry
 
 from curve_py.access.credential import Credential
+from curve_py.base.host_errors import listen_remedy, quoted_host_error
 from curve_py.errors import ConfigError, ConflictError, CurveError
-from curve_py.host_errors import listen_remedy, quoted_host_error
+from curve_py.parsing.addresses import split_address
 from curve_py.proto.health_pb2 import Crowding
 from curve_py.service.acceptor import Acceptor, OwnCertificates, bound_socket
 from curve_py.service.auth import Gatekeeper
@@ -29,7 +30,6 @@ from curve_py.service.connection_options import SERVER_OPTIONS
 from curve_py.service.guard import ECHO_BODY, Admission, GuardInterceptor
 from curve_py.service.relay import Relays
 from curve_py.service.rpc_metrics import RpcMetrics
-from curve_py.volume_map import split_address
 
 GRACE_SECONDS = 2.0
 _BIND_REMEDIES: dict[int | None, str] = {

@@ -31,6 +31,7 @@ COPY metaserver metaserver
 COPY chunkserver chunkserver
 COPY node_agent node_agent
 COPY csi_driver csi_driver
+COPY kube_operator kube_operator
 RUN if [ -z "$TARGETARCH" ] || [ "$TARGETARCH" = "$(dpkg --print-architecture)" ]; then \
       python3 -m venv /opt/curve && \
       /opt/curve/bin/pip install --no-cache-dir --constraint tools/constraints.txt '.[kubernetes]'; \

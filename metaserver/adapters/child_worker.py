@@ -13,9 +13,9 @@ import logging
 import sys
 from collections.abc import Sequence
 
-from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.access.encoding import encode
+from curve_py.base import clock
 
 _log = logging.getLogger(__name__)
 
@@ -38,7 +38,11 @@ class ChildWorker:
         self._next_start = clock.monotonic() + _RESTART_SECONDS
         try:
             self._process = await asyncio.create_subprocess_exec(
-                sys.executable, "-P", "-m", "curve_py.worker.child", stdin=asyncio.subprocess.PIPE
+                sys.executable,
+                "-P",
+                "-m",
+                "curve_py.programs.worker.child",
+                stdin=asyncio.subprocess.PIPE,
             )
         except OSError as error:
             _log.warning("a worker cannot be started", extra={"error": str(error)})

@@ -15,6 +15,7 @@ from typing import Any
 import grpc.aio
 
 from curve_py.access.credential import Credential
+from curve_py.base.types import PROTOCOL_VERSION
 from curve_py.proto import chunkserver_pb2 as pb
 from curve_py.proto import chunkserver_pb2_grpc, common_pb2
 from curve_py.proto.activity_pb2 import ByCopyset, IoCounters, TakeIoCountersRequest
@@ -22,7 +23,6 @@ from curve_py.records.by_name import record_from
 from curve_py.service.channel import AsyncSignedChannel
 from curve_py.service.connection_options import OWN_CONNECTION
 from curve_py.service.rpc_errors import from_rpc_error
-from curve_py.types import PROTOCOL_VERSION
 from metaserver.domain.old_formats import stores_are_at_floor
 from metaserver.domain.ports import (
     ChangeOutcome,

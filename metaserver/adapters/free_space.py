@@ -8,7 +8,7 @@ import shutil
 import threading
 from pathlib import Path
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.proto.health_pb2 import FileSystemSpace
 
 _FRESH_SECONDS = 2.0

@@ -11,8 +11,8 @@ import logging
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from curve_py.addresses import is_numeric, numeric_address, resolving
 from curve_py.errors import ConfigError
+from curve_py.parsing.addresses import is_numeric, numeric_address, resolving
 from metaserver.features.members.records import Member
 
 _log = logging.getLogger(__name__)

@@ -10,8 +10,8 @@ from typing import TypeVar
 
 from anyio import to_thread
 
+from curve_py.base.host_errors import explain
 from curve_py.errors import BusyError, UnavailableError
-from curve_py.host_errors import explain
 
 Result = TypeVar("Result")
 _ANSWER_SECONDS = 30.0

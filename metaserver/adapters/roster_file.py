@@ -8,8 +8,8 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+from curve_py.base.files import write_durably
 from curve_py.errors import CorruptError
-from curve_py.files import write_durably
 from metaserver.domain.codec import CodecError, decode_record, to_tagged
 from metaserver.features.members.records import Roster
 

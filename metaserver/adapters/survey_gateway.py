@@ -6,9 +6,9 @@ Thread: the asyncio loop.
 
 from __future__ import annotations
 
+from curve_py.base.types import copyset_text
 from curve_py.proto import chunkserver_pb2 as pb
 from curve_py.proto import common_pb2
-from curve_py.types import copyset_text
 from metaserver.adapters.layer_gateway import GrpcLayerGateway
 from metaserver.domain.ports import UnreachableError
 from metaserver.domain.survey import Contents, HeldCopy, Horizon, SeenLayer, SeenReplica, SeenStore

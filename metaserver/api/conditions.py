@@ -10,7 +10,7 @@ from typing import Any
 
 from curve_py.access.key import Role
 from curve_py.backup.location import is_name
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from metaserver.domain import key_scope
 from metaserver.domain.key_scope import forbid
 from metaserver.domain.results import Reason, RefusedError

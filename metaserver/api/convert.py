@@ -6,13 +6,13 @@ from dataclasses import asdict
 from typing import Any
 
 from curve_py.access.key import Role
+from curve_py.base.types import PROTOCOL_VERSION, volume_uuid
 from curve_py.errors import InvalidError, UnsupportedError
 from curve_py.proto import common_pb2, meta_pb2
 from curve_py.proto.snapshot_pb2 import SnapshotSchedule
 from curve_py.proto.transfer_pb2 import BackupTarget
-from curve_py.qos import NO_LIMITS
 from curve_py.records.by_name import message_from
-from curve_py.types import PROTOCOL_VERSION, volume_uuid
+from curve_py.records.qos import NO_LIMITS
 from metaserver.domain.policies import is_stopped
 from metaserver.domain.reach import copyset_count
 from metaserver.domain.repositories import backup_key

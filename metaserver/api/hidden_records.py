@@ -14,7 +14,7 @@ from functools import partial
 from typing import Any
 
 from curve_py.access.key import Role
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from metaserver.domain.key_scope import holds
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState, not_found

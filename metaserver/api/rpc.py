@@ -15,8 +15,8 @@ from typing import Any, NamedTuple, TypeVar, get_type_hints
 from curve_py.access.credential import Credential
 from curve_py.access.key import Role
 from curve_py.backup.location import is_name
-from curve_py.durations import format_duration
 from curve_py.errors import ConflictError
+from curve_py.parsing.durations import format_duration
 from curve_py.proto import meta_pb2
 from curve_py.proto.snapshot_pb2 import SnapshotSchedule
 from curve_py.proto.transfer_pb2 import BackupTarget, TransferSecrets

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from curve_py.types import LOSS_LABEL
+from curve_py.base.types import LOSS_LABEL
 from metaserver.domain.limits import check_labels
 from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.state import MetaState

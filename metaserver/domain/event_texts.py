@@ -6,7 +6,7 @@ from collections.abc import Container, Iterable
 from dataclasses import asdict
 from typing import Any, NamedTuple
 
-from curve_py.durations import format_duration
+from curve_py.parsing.durations import format_duration
 from metaserver.domain.state import MetaState
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.transfers.records import Remote

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from curve_py.types import EventKind
+from curve_py.base.types import EventKind
 from metaserver.domain.command import Command
 from metaserver.domain.log_version import LOG_0_2, since
 from metaserver.domain.results import Done, Postponed, Reason, Refusal

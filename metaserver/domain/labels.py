@@ -6,7 +6,7 @@ too. All other labels describe one record, and are not inherited.
 
 from __future__ import annotations
 
-from curve_py.types import ENCRYPTED_LABEL
+from curve_py.base.types import ENCRYPTED_LABEL
 from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.state import MetaState
 from metaserver.features.volumes.records import Volume

@@ -7,8 +7,7 @@ from __future__ import annotations
 
 import re
 
-from curve_py.rules.pool_settings import DISK_CLASS_CHARACTERS_MAX
-from curve_py.types import (
+from curve_py.base.types import (
     BACKUPS_KEPT_MAX,
     BLOCK_BYTES,
     CHUNK_BYTES,
@@ -22,6 +21,7 @@ from curve_py.types import (
     URL_CHARACTERS_MAX,
     VOLUME_BYTES_MAX,
 )
+from curve_py.rules.pool_settings import DISK_CLASS_CHARACTERS_MAX
 from metaserver.features.pools.records import PoolSettings
 from metaserver.features.transfers.records import Remote
 

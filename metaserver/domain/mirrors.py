@@ -12,8 +12,8 @@ import re
 from collections.abc import Iterable, Sequence, Set
 from dataclasses import replace
 
-from curve_py.command_text import command_text
-from curve_py.types import MIRROR_VOLUMES_MAX
+from curve_py.base.command_text import command_text
+from curve_py.base.types import MIRROR_VOLUMES_MAX
 from metaserver.domain import schedules
 from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.mirror_settings import place_of, settings_of

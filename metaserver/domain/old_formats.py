@@ -11,8 +11,8 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Any
 
-from curve_py.features import GUARDS, STORE_FORMATS
-from curve_py.qos import NO_LIMITS
+from curve_py.base.features import GUARDS, STORE_FORMATS
+from curve_py.records.qos import NO_LIMITS
 from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_4, LOG_0_5, since

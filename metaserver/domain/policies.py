@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from curve_py.base.types import CLAIM_LABEL
 from curve_py.rules.labels import holds
-from curve_py.types import CLAIM_LABEL
 from metaserver.domain.key_scope import is_revoked
 from metaserver.domain.state import MetaState
 from metaserver.features.policies.records import Policy

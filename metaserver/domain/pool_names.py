@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from curve_py.types import DELETED_MARK
+from curve_py.base.types import DELETED_MARK
 from metaserver.domain import mirrors, policies
 from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.results import Reason, RefusedError

@@ -14,7 +14,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Protocol
 
 from curve_py.access.keyring import Keyring
-from curve_py.chart import RECOVERING, by_place
+from curve_py.base.chart import RECOVERING, by_place
 from metaserver.features.members.records import Member
 
 if TYPE_CHECKING:

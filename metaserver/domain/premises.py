@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from curve_py.types import CLAIM_LABEL
+from curve_py.base.types import CLAIM_LABEL
 from metaserver.domain.key_scope import in_pool, mirror_in_pool
 from metaserver.domain.repositories import need_repository
 from metaserver.domain.results import Reason, RefusedError

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
+from curve_py.parsing.sizes import format_size
 from curve_py.rules.space import usable_bytes
-from curve_py.sizes import format_size
 from metaserver.domain.log_version import LOG_0_5
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState

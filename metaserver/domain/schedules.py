@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from curve_py.types import EVERY_SECONDS_MAX, EVERY_SECONDS_MIN, KEEP_MAX, SCHEDULES_MAX
+from curve_py.base.types import EVERY_SECONDS_MAX, EVERY_SECONDS_MIN, KEEP_MAX, SCHEDULES_MAX
 from metaserver.domain.limits import check_name, check_remote
 from metaserver.domain.policies import is_in_force
 from metaserver.domain.results import refuse_invalid

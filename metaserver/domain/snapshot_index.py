@@ -12,7 +12,7 @@ from collections.abc import Hashable, Iterator, Sequence
 from enum import IntEnum, auto
 from typing import Any, NamedTuple
 
-from curve_py.types import CSI_BACKUP_LABEL
+from curve_py.base.types import CSI_BACKUP_LABEL
 from metaserver.domain.acyclic import untrack
 from metaserver.features.mirrors.records import SNAPSHOT_MARK
 from metaserver.features.snapshots.records import Snapshot

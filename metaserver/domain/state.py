@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NoReturn, TypeVar
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from curve_py.errors import NotFoundError
 from curve_py.service.incarnation import Incarnation
 from metaserver.domain.acyclic import untrack

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from curve_py.base.types import POLICY_MARK
 from curve_py.errors import ErrorKind
-from curve_py.types import POLICY_MARK
 from metaserver.domain import pool_moves
 from metaserver.domain.fencing import without_attachments
 from metaserver.domain.key_scope import is_revoked

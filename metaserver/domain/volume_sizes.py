@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from curve_py.sizes import is_exact_size, round_to_sectors
-from curve_py.types import SMALL_SECTOR_BYTES
+from curve_py.base.types import SMALL_SECTOR_BYTES
+from curve_py.parsing.sizes import is_exact_size, round_to_sectors
 from metaserver.domain.limits import check_size, possible_size
 from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.results import refuse_invalid

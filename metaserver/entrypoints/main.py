@@ -13,12 +13,14 @@ from functools import partial
 
 import grpc
 
-from curve_py import clock, supervisor
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Keyring
 from curve_py.access.protection import check_protection, record_protection
+from curve_py.base import clock, supervisor
+from curve_py.base.files import make_private, write_durably
+from curve_py.base.types import uuid_text
 from curve_py.errors import ConfigError, CurveError, InternalError, UnavailableError
-from curve_py.files import make_private, write_durably
+from curve_py.parsing.addresses import split_address
 from curve_py.proto.access_pb2_grpc import (
     add_AccessServiceServicer_to_server,
     add_KeyringServiceServicer_to_server,
@@ -40,8 +42,6 @@ from curve_py.service.reopening import Reopener
 from curve_py.service.restore_mark import RESTORE_MARK
 from curve_py.service.server import GRACE_SECONDS, Server, listen, make_server
 from curve_py.service.structured_log import set_up_logging
-from curve_py.types import uuid_text
-from curve_py.volume_map import split_address
 from metaserver.adapters.discarded_history import discard_log, is_discarded
 from metaserver.adapters.free_space import FreeSpace
 from metaserver.adapters.log_version import LOG_VERSION

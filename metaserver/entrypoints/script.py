@@ -1,6 +1,6 @@
 """The console script `curve-metaserver`."""
 
-from curve_py.launch import launch
+from curve_py.base.launch import launch
 
 
 def main() -> int:

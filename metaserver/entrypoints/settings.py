@@ -11,8 +11,8 @@ from datetime import datetime
 
 from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, field_validator, model_validator
 
-from curve_py import clock
 from curve_py.access.key import Role
+from curve_py.base import clock
 from curve_py.service.config import (
     Address,
     BytesPerSecond,

@@ -19,7 +19,7 @@ from bisect import bisect_right
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
-from curve_py import clock
+from curve_py.base import clock
 
 _log = logging.getLogger(__name__)
 

@@ -13,10 +13,10 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 from dataclasses import asdict, replace
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import EventKind
 from curve_py.errors import CurveError
 from curve_py.service.callers import caller
-from curve_py.types import EventKind
 from metaserver.domain.event_texts import Text
 from metaserver.features.events.records import Event
 from metaserver.service.event_origin import event_of

@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import CLOCK_SKEW_MS
 from curve_py.proto.common_pb2 import ServiceInstance
 from curve_py.proto.health_pb2 import ClockSkew
 from curve_py.service.instance import Service
-from curve_py.types import CLOCK_SKEW_MS
 
 _CONFIRM_SECONDS = 2.0  # the calls that a stall has held up arrive within this time
 _FORGET_SECONDS = 30.0  # every service calls at least three times as often

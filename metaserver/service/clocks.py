@@ -15,9 +15,9 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from itertools import chain, pairwise
 from typing import NamedTuple
 
-from curve_py import clock
-from curve_py.durations import format_duration
+from curve_py.base import clock
 from curve_py.errors import CurveError
+from curve_py.parsing.durations import format_duration
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.auth import WINDOW_MS, seconds_off
 from metaserver.service.health import DOWN_AFTER_SECONDS, Health

@@ -17,9 +17,9 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 
+from curve_py.base.features import STORE_FORMATS
+from curve_py.base.version import FLOOR_VERSION, release_of
 from curve_py.errors import ConflictError
-from curve_py.features import STORE_FORMATS
-from curve_py.version import FLOOR_VERSION, release_of
 from metaserver.domain.cluster import CompleteUpgrade
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.log_version import FLOOR, NEWEST

@@ -12,7 +12,7 @@ import math
 from collections.abc import Awaitable, Callable
 from functools import partial
 
-from curve_py.backoff import jittered
+from curve_py.base.backoff import jittered
 from curve_py.errors import NoSpaceError
 from metaserver.domain.fencing import in_parts
 from metaserver.domain.ports import ChunkserverGateway, CopysetOutcome, UnreachableError

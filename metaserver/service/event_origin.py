@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from curve_py import clock
 from curve_py.access.key import Role
+from curve_py.base import clock
+from curve_py.base.types import EventKind
 from curve_py.service.callers import Caller, caller
-from curve_py.types import EventKind
 from metaserver.domain.command import Command, declarations
 from metaserver.domain.event_texts import Text
 from metaserver.domain.events import Recorded

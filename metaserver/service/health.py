@@ -11,7 +11,7 @@ import random
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, field, replace
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import BusyError, NoSpaceError, UnavailableError
 from curve_py.proto import common_pb2 as pb
 from curve_py.proto.meta_pb2 import ScrubFindings

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.proto import common_pb2 as pb
 from curve_py.proto.health_pb2 import CrashLoop
 from curve_py.proto.meta_pb2 import ServiceCopy

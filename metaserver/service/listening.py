@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 
-from curve_py import clock
+from curve_py.base import clock
 from metaserver.service.attention import Attention, Lapses
 from metaserver.service.passes import Pace, repeat
 

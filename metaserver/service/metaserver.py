@@ -10,8 +10,10 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial
 
-from curve_py import clock
-from curve_py.command_text import command_text
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
+from curve_py.base.supervisor import wait_for
+from curve_py.base.types import new_uuid, uuid_text
 from curve_py.errors import (
     CurveError,
     CurveTimeoutError,
@@ -20,8 +22,6 @@ from curve_py.errors import (
     NotFoundError,
     error_of_kind,
 )
-from curve_py.supervisor import wait_for
-from curve_py.types import new_uuid, uuid_text
 from metaserver.domain.cluster import VERSION_MAX, InitCluster
 from metaserver.domain.command import Command, Outcome
 from metaserver.domain.ports import ChunkserverGateway

@@ -16,9 +16,9 @@ from contextlib import AbstractContextManager
 from functools import partial
 from typing import NamedTuple, TypeVar
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.supervisor import wait_for
 from curve_py.errors import CurveError
-from curve_py.supervisor import wait_for
 from metaserver.service.replicator import Replicator
 from metaserver.service.watches import Watches
 

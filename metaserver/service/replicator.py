@@ -19,8 +19,9 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import asdict
 from typing import cast
 
-from curve_py import clock, supervisor
-from curve_py.disk_faults import describe_fault
+from curve_py.base import clock, supervisor
+from curve_py.base.disk_faults import describe_fault
+from curve_py.base.version import VERSION
 from curve_py.errors import (
     BusyError,
     ConflictError,
@@ -36,7 +37,6 @@ from curve_py.errors import (
 )
 from curve_py.proto.common_pb2 import DiskFault
 from curve_py.service.native_events import NativeEvents
-from curve_py.version import VERSION
 from metaserver.domain import machine
 from metaserver.domain.cluster import CompleteUpgrade
 from metaserver.domain.codec import CodecError, encode_command

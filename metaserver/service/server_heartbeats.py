@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
-from curve_py import clock
+from curve_py.base import clock
 from metaserver.service.attention import Attention
 from metaserver.service.listening import Listening
 

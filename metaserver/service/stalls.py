@@ -6,7 +6,7 @@ attachments that exist are recorded, which bounds the memory. Thread: the asynci
 
 from __future__ import annotations
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.proto import meta_pb2 as pb
 
 _KEPT_SECONDS = 7.0  # three reports

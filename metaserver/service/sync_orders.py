@@ -12,7 +12,7 @@ import secrets
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
-from curve_py import clock, supervisor
+from curve_py.base import clock, supervisor
 
 SYNC_SECONDS = 3.0  # less than one try of a client's call
 _POLL_SECONDS = 30.0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from curve_py.types import SECTOR_BYTES
+from curve_py.base.types import SECTOR_BYTES
 
 VOLUME_BYTES = 16 << 20
 

@@ -24,7 +24,7 @@ from curve_py.client import Cluster
 
 # An emulated service takes longer to start than the command line waits for it.
 _PATIENT_CURVE = """
-from curve_py.export_control import exports
+from curve_py.local.exports import exports
 from curve_py.local import agent, cluster, ports
 agent.START_SECONDS = exports.START_SECONDS = {seconds}
 cluster.LocalCluster.__init__.__defaults__ = (cluster.COPYSETS, {seconds})

@@ -11,12 +11,12 @@ from harness.administration import DATA, codes, content, fill, is_settled, say
 from harness.claims import claim_labels
 from harness.wait import eventually
 
-from csi_driver.operator.first_pool import create_first_pool
 from curve_py.client import AsyncCluster
 from curve_py.errors import FencedError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import snapshot_pb2
 from curve_py.rules.pool_settings import pool_settings
+from kube_operator.first_pool import create_first_pool
 
 MIB = 1 << 20
 BOUND_SECONDS = 120.0

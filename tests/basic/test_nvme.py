@@ -16,8 +16,8 @@ from harness.programs.exits import kill_and_wait
 from harness.wait import TEST_SECONDS, eventually
 
 from curve_py.client import AttachMode
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.export_control.exports import Exports
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.local.exports.exports import Exports
 
 MIB = 1 << 20
 OTHER_NQN = "nqn.2026-01.org.example:other"

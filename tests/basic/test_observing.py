@@ -7,9 +7,9 @@ import httpx
 import pytest
 from harness.wait import TEST_SECONDS, eventually
 
+from curve_py.base.version import VERSION
 from curve_py.errors import ConflictError
 from curve_py.service.callers import acting_for, own_user
-from curve_py.version import VERSION
 
 
 def test_changes_and_refusals_name_their_caller(cluster):

@@ -24,7 +24,7 @@ from curve_py.errors import (
     NotFoundError,
     ReadOnlyError,
 )
-from curve_py.volume_map import decode
+from curve_py.records.volume_map import decode
 
 MIB = 1 << 20
 

@@ -20,10 +20,11 @@ from harness.cluster import RunningCluster
 from harness.nodes.agent import WAIT_SECONDS, Node, fails, fio, shell
 from harness.wait import eventually
 
+from curve_py.base.types import volume_uuid
 from curve_py.client import AttachmentInfo, AttachMode
 from curve_py.client.agent import AgentClient
 from curve_py.client.core.attachment import attach_request
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import (
     ConflictError,
     CurveError,
@@ -34,7 +35,6 @@ from curve_py.errors import (
 from curve_py.linux import kernel_nbd
 from curve_py.local.processes import has_ended
 from curve_py.proto import agent_pb2 as pb
-from curve_py.types import volume_uuid
 
 MIB = 1 << 20
 

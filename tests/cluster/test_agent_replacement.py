@@ -128,9 +128,11 @@ def released(module_directory: pytest.TempPathFactory) -> list[str]:
     shell(f"git -C {repository} archive {commit} curve_py node_agent | tar -x -C {tree}")
     for library in Path(extension.__file__).parent.glob("*.so"):
         shutil.copy(library, tree / "curve_py" / "_native")
-    for module in (repository / "curve_py").glob("*.py"):  # today's extension imports newer ones
-        if not (tree / "curve_py" / module.name).exists():
-            shutil.copy(module, tree / "curve_py")
+    for module in repository.glob("curve_py/**/*.py"):  # today's extension imports newer ones
+        copy = tree / module.relative_to(repository)
+        if module.parent.name in ("base", "parsing", "records") and not copy.exists():
+            copy.parent.mkdir(exist_ok=True)
+            shutil.copy(module, copy)
     prefix = ["env", f"PYTHONPATH={tree}"]
     where = [sys.executable, "-P", "-c", "import node_agent; print(node_agent.__file__)"]
     assert subprocess.check_output([*prefix, *where], text=True).startswith(str(tree))

@@ -15,8 +15,8 @@ from curve_py.backup.catalog import BackupCatalog
 from curve_py.backup.objects import _InDirectory
 from curve_py.backup.repository import Repository
 from curve_py.client import AsyncCluster
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.client.transfers import operations as transfer_operations
-from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CorruptError, HostDeniedError
 
 

@@ -17,7 +17,7 @@ from curve_py.backup import metadata
 from curve_py.backup.catalog import BackupCatalog
 from curve_py.backup.repository import Repository
 from curve_py.client import AsyncCluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import (
     ConflictError,
     CorruptError,

@@ -15,7 +15,7 @@ from harness.programs.pauses import paused
 from harness.wait import eventually
 
 from curve_py.client.agent import AgentClient
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ExistsError
 from curve_py.local.ports import free_addresses
 

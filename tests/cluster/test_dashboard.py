@@ -26,7 +26,7 @@ from harness.clients.browser import (
 from harness.cluster import RunningCluster, processes_of
 from playwright.sync_api import expect
 
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.share_pb2 import CreateShareRequest
 

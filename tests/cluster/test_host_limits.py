@@ -21,9 +21,9 @@ from harness.wait import eventually
 
 from csi_driver.failures import of_curve_error
 from csi_driver.mounter.client import Mounter, MountError
+from curve_py.base.types import volume_uuid
 from curve_py.client import Cluster
 from curve_py.errors import CurveError, HostDeniedError, HostExhaustedError, NoSpaceError
-from curve_py.types import volume_uuid
 
 HOST = f"Host {os.uname().nodename} "
 EXHAUSTED, REFUSED = grpc.StatusCode.RESOURCE_EXHAUSTED, grpc.StatusCode.FAILED_PRECONDITION

@@ -7,7 +7,7 @@ import contextlib
 import pytest
 from harness.wait import eventually
 
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveIoError
 from curve_py.proto import chunkserver_pb2 as pb
 from curve_py.proto.chunkserver_pb2_grpc import ChunkserverAdminStub

@@ -13,7 +13,7 @@ from harness.wait import eventually
 
 from chunkserver.disk_class import detect_disk_class
 from curve_py.bench.load import Ledger, Reader, Writer
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.local.cluster import GONE_AFTER_SECONDS
 
 MIB = 1 << 20

@@ -20,9 +20,9 @@ from curve_py.client.core.native import READ, WRITE, start_node
 from curve_py.proto import chunkserver_pb2 as pb
 from curve_py.proto import common_pb2
 from curve_py.proto.chunkserver_pb2_grpc import ChunkserverAdminStub
+from curve_py.records.volume_map import MapCopyset, MapStore, VolumeMap, encode
 from curve_py.service.channel import SignedChannel
 from curve_py.service.secret import load_secret
-from curve_py.volume_map import MapCopyset, MapStore, VolumeMap, encode
 
 POOL, COPYSETS, VOLUME = 1, 4, 7
 IDS = [POOL << 32 | index for index in range(COPYSETS)]

@@ -12,7 +12,7 @@ from harness.cluster import RunningCluster
 from harness.wait import eventually
 
 from curve_py.client import AsyncCluster, Cluster, ListedMetaserver, MetaserverList
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError
 from curve_py.local.ports import free_addresses
 from curve_py.local.processes import Processes, console_script

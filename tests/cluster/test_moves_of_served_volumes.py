@@ -9,9 +9,9 @@ from harness.nodes.gateway import Gateway
 from harness.wait import eventually
 
 from curve_py.errors import ConflictError
-from curve_py.luks.cryptsetup import cryptsetup
-from curve_py.luks.header import HEADER_BYTES, ensure_header
-from curve_py.luks.passphrase import parse_passphrase
+from curve_py.linux.luks.cryptsetup import cryptsetup
+from curve_py.linux.luks.header import HEADER_BYTES, ensure_header
+from curve_py.linux.luks.passphrase import parse_passphrase
 
 MIB = 1 << 20
 POOLS = ("fast", "default")

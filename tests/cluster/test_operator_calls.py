@@ -5,10 +5,10 @@ import json
 import pytest
 from harness.wait import eventually
 
-from csi_driver.operator.founding import HAS_LOG, ask_token
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import MetaClient
 from curve_py.service.secret import load_secret
+from kube_operator.founding import HAS_LOG, ask_token
 
 
 @pytest.fixture

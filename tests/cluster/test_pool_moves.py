@@ -17,7 +17,7 @@ from curve_py.backup.changes import Changes
 from curve_py.backup.parallel import Throttle
 from curve_py.client import AttachMode
 from curve_py.errors import ConflictError, FencedError, NoSpaceError
-from curve_py.worker.move_pieces import changed_chunks
+from curve_py.programs.worker.move_pieces import changed_chunks
 
 
 @pytest.fixture(scope="module")

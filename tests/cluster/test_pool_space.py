@@ -9,7 +9,7 @@ from harness.cluster import RunningCluster
 from harness.wait import eventually
 
 from curve_py.errors import NoSpaceError
-from curve_py.sizes import format_size
+from curve_py.parsing.sizes import format_size
 
 MIB = 1 << 20
 DATA = b"d" * MIB

@@ -15,13 +15,13 @@ from lightkube.models.core_v1 import PodSpec
 from lightkube.models.meta_v1 import ObjectMeta
 from lightkube.resources.core_v1 import Pod
 
-from csi_driver.operator.unused_keys import delete_unused_keys
 from curve_py.access.files import read_file, write_file
 from curve_py.access.pod_keys import NODE_PREFIX, pod_key_name
 from curve_py.backup.catalog import BackupCatalog
 from curve_py.backup.keys import create_key_file
 from curve_py.client import Cluster
 from curve_py.errors import ConflictError
+from kube_operator.unused_keys import delete_unused_keys
 
 MIB = 1024**2
 SMALL = ("--metaservers", "1", "--chunkservers", "1", "--store-size", "64MiB")

@@ -26,7 +26,7 @@ from harness.wait import eventually
 from curve_py.bench.load import Ledger, Reader, Writer
 from curve_py.cli.main import main
 from curve_py.client import AttachMode, Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import FencedError
 from curve_py.rules.placement import CHUNK_BYTES, copyset_index
 

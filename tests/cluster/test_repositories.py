@@ -6,7 +6,6 @@ import pytest
 from harness.keyed_cluster import keyed_cluster
 from harness.wait import eventually
 
-from csi_driver.operator.declarations import Declarations
 from curve_py.backup import metadata
 from curve_py.backup.catalog import BackupCatalog
 from curve_py.backup.keys import create_key_file, read_key
@@ -22,6 +21,7 @@ from curve_py.errors import (
 )
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
+from kube_operator.declarations import Declarations
 
 MIB = 1024**2
 DATA = os.urandom(MIB)

@@ -20,8 +20,8 @@ from harness.cluster import RunningCluster
 from curve_py.backup.keys import create_key_file
 from curve_py.cli.cluster.dashboard import _reachable
 from curve_py.client.core import attachment
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.discovery.resolve import resolve
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.resolve import resolve
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient, MetaClient
 from curve_py.service.tokens import issue_token

@@ -16,10 +16,10 @@ from harness.wait import eventually
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Adoption, Keyring
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CurveTimeoutError, UnauthenticatedError
+from curve_py.parsing.addresses import split_address
 from curve_py.proto.access_pb2 import ChangeSecurityRequest
-from curve_py.volume_map import split_address
 
 
 @pytest.fixture

@@ -19,7 +19,7 @@ import pytest
 from harness.cluster import RunningCluster
 from harness.wait import eventually
 
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CurveError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.chunkserver_pb2 import GetStoreStatusRequest

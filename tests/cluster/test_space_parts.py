@@ -12,9 +12,9 @@ from harness.keyed_cluster import keyed_cluster
 from harness.wait import eventually
 from playwright.sync_api import expect
 
+from curve_py.base.types import CHUNK_BYTES
 from curve_py.errors import ForbiddenError, InvalidError, NotFoundError
 from curve_py.service.tokens import issue_token
-from curve_py.types import CHUNK_BYTES
 
 KIB, MIB = 2**10, 2**20
 

@@ -19,10 +19,10 @@ from harness.wait import eventually
 from csi_driver.mounter.commands import probe
 from csi_driver.mounter.programs import CommandError
 from curve_py.client.agent import AgentClient
-from curve_py.diagnostics import of_host
-from curve_py.diagnostics.archive import Archive
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CurveTimeoutError
+from curve_py.host.diagnostics import of_host
+from curve_py.host.diagnostics.archive import Archive
 from curve_py.linux.device_users import describe_users
 from curve_py.linux.programs import run_program
 from curve_py.proto import agent_pb2 as pb

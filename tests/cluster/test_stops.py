@@ -9,15 +9,15 @@ import pytest
 from harness.cluster import RunningCluster
 from harness.wait import TEST_SECONDS, eventually
 
-from csi_driver.operator.servers.leader import DRAIN, ROLLOUT, Metaservers
 from curve_py.client.chunkservers import stops
 from curve_py.client.core.calls import run
 from curve_py.errors import ConflictError, CurveTimeoutError
 from curve_py.host import upgrading
+from curve_py.parsing.addresses import split_address
 from curve_py.proto import host_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.chunkservers import store_id_bytes
-from curve_py.volume_map import split_address
+from kube_operator.servers.leader import DRAIN, ROLLOUT, Metaservers
 
 ONE, TWO, THREE = STORES = [f"chunkserver-{number}" for number in (1, 2, 3)]
 

@@ -17,14 +17,14 @@ from harness.paths import module_command
 from harness.programs.pauses import paused
 from harness.wait import eventually
 
-from curve_py import volume_map
 from curve_py.access.credential import RELOAD_SECONDS
 from curve_py.access.files import write_file
 from curve_py.access.keyring import Adoption, Step
 from curve_py.client import AttachMode, Cluster
 from curve_py.client.core.calls import run
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.client.events import operations as events
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.records import volume_map
 
 DATA = b"ticketed" * 512
 

@@ -16,7 +16,7 @@ from harness.cluster import RunningCluster, processes_of
 from harness.programs import forking
 from harness.wait import eventually
 
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 
 
 @pytest.fixture(scope="module")

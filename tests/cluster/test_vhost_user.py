@@ -26,10 +26,10 @@ from harness.paths import BUILD
 from harness.wait import eventually
 
 from curve_py.errors import ConflictError, CurveError, FencedError
-from curve_py.export_control.export_unit import refusal_of
-from curve_py.export_control.vhost_user_exports import VhostUserExports
-from curve_py.export_control.vhost_user_record import VhostUserRecord, record_file
 from curve_py.local.elsewhere import directory_for
+from curve_py.local.exports.export_unit import refusal_of
+from curve_py.local.exports.vhost_user_exports import VhostUserExports
+from curve_py.local.exports.vhost_user_record import VhostUserRecord, record_file
 from curve_py.local.processes import console_script
 
 pytestmark = pytest.mark.skipif(not qemu_io.IS_AVAILABLE, reason="libblkio comes from Debian")

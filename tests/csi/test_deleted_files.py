@@ -10,7 +10,7 @@ import pytest
 from harness.nodes.csi import MIB, mount_capability, remove, unmount_by_hand
 from harness.wait import eventually
 
-from curve_py.types import BLOCK_BYTES
+from curve_py.base.types import BLOCK_BYTES
 
 # ext4 can mark a group as trimmed although blocks were freed in it during that trim. They then wait
 # for the next deletion in the group, or for the next mount.

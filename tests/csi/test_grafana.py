@@ -19,7 +19,7 @@ import pytest
 import yaml
 from harness.wait import eventually
 
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.local.ports import free_addresses
 
 PROMETHEUS = Path(os.environ.get("CURVE_BUILD", "build")) / "bin" / "prometheus"

@@ -20,7 +20,7 @@ from harness.nodes.growing_disk import (
 
 from csi_driver.mounter import commands, ext4, xfs
 from csi_driver.mounter.programs import CommandError
-from curve_py.types import BLOCK_BYTES
+from curve_py.base.types import BLOCK_BYTES
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from harness.nodes.csi import MIB, small_cluster
 
 from curve_py.cli.volume import attach, create
 from curve_py.errors import ConflictError, UnsupportedError
-from curve_py.luks import mappings
+from curve_py.linux.luks import mappings
 
 pytestmark = pytest.mark.long
 

@@ -15,7 +15,7 @@ from harness.nodes.csi import GIB, MIB, CsiNode, block_capability
 from harness.wait import eventually
 from prometheus_client.parser import text_string_to_metric_families
 
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.local.ports import free_addresses
 from curve_py.records.policies import PROTECTION_STATES
 from curve_py.rules.health.findings import CODES, report_of

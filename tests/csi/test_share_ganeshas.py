@@ -11,8 +11,8 @@ import pytest
 from harness.clients import nfs_client as nfs
 from harness.nodes.shares import GANESHA, OLD_GANESHA, OUTSIDER, SERVERS, share_cluster
 
+from curve_py.base.types import NAME_CHARACTERS_MAX
 from curve_py.errors import ConflictError, InvalidError
-from curve_py.types import NAME_CHARACTERS_MAX
 
 with_both = pytest.mark.parametrize("program", [OLD_GANESHA, GANESHA], ids=["old", "current"])
 

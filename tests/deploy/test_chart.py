@@ -15,8 +15,8 @@ import pytest
 from harness.chart import CHART, manifests, pods, render, template
 from harness.releases import PREVIOUS
 
+from curve_py.base.types import log_bytes
 from curve_py.rules.store_memory import memory_needed_bytes
-from curve_py.types import log_bytes
 
 CURVE_AS_DEFAULT = [{"name": "c", "default": True, "fsType": "xfs", "reclaimPolicy": "Delete"}]
 ZONES = [{"name": name, "nodeSelector": {"zone": name}} for name in "abc"]

@@ -11,10 +11,10 @@ import yaml
 from harness.chart import CHART, pods, render, template
 from lightkube.models.core_v1 import PodSpec
 
-from csi_driver.operator.fitness import Plan
-from csi_driver.operator.managed_nodes import NETWORK_PROVISIONERS
-from csi_driver.operator.node_life import MANAGED_LABEL, MANAGERS, OWN_MACHINE, NodeState, admits
-from csi_driver.operator.node_probe import UNFIT
+from kube_operator.fitness import Plan
+from kube_operator.managed_nodes import NETWORK_PROVISIONERS
+from kube_operator.node_life import MANAGED_LABEL, MANAGERS, OWN_MACHINE, NodeState, admits
+from kube_operator.node_probe import UNFIT
 
 GATEWAYS = {"gateways": {"enabled": True, "allowedNetworks": ["10.0.0.0/24"]}}
 

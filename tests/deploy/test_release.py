@@ -9,10 +9,10 @@ import pytest
 import yaml
 from harness.paths import BUILD, ROOT
 
-from curve_py.version import VERSION
+from curve_py.base.version import VERSION
 
 FILES = """
-    .gitignore README.md curve_py/version.py deploy/helm deploy/image docs/guides
+    .gitignore README.md curve_py/base/version.py deploy/helm deploy/image docs/guides
     tools/lib.sh tools/package tools/release
 """
 RECORD = f"mkdir -p tests/deploy && touch tests/deploy/values-{VERSION}.yaml"

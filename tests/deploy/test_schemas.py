@@ -15,7 +15,7 @@ from harness.paths import ROOT
 from jsonschema import Draft202012Validator
 from referencing import Registry, Resource
 
-from csi_driver.operator.main import _parser as operator_parser
+from kube_operator.main import _parser as operator_parser
 
 SCHEMAS = importlib.resources.files("kubernetes_validate") / "kubernetes-json-schema"
 EXAMPLES = sorted((ROOT / "deploy/examples").glob("*.yaml"))

@@ -18,8 +18,8 @@ from harness.cluster import RunningCluster
 from harness.faults import MIB, checked_load, more, refused_start, script
 from harness.wait import eventually
 
+from curve_py.base.types import new_uuid, uuid_text
 from curve_py.service.secret import create_secret
-from curve_py.types import new_uuid, uuid_text
 
 WAL_BYTES, DATA_BYTES = 96 * MIB, 384 * MIB
 MakeDevice = Callable[[str, int], Path]

@@ -22,7 +22,8 @@ from harness.disks import SmallDisk
 from harness.faults import BOUND_SECONDS, MIB, checked_load, more
 from harness.wait import eventually, eventually_async
 
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.base.types import new_uuid
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import (
     CurveIoError,
     CurveTimeoutError,
@@ -31,7 +32,6 @@ from curve_py.errors import (
 )
 from curve_py.local.ports import free_addresses
 from curve_py.local.processes import Processes
-from curve_py.types import new_uuid
 from metaserver.adapters.raft_node import NativeRaftNode
 from metaserver.features.volumes.commands.lifecycle import CreateVolume
 from metaserver.service.replicator import Replicator

@@ -18,7 +18,7 @@ from curve_py.errors import CurveError, UnauthenticatedError
 from curve_py.proto import chunkserver_pb2, meta_pb2
 from curve_py.proto.chunkserver_pb2_grpc import ChunkserverAdminStub
 from curve_py.proto.meta_pb2_grpc import MetaServiceStub
-from curve_py.volume_map import crc32c
+from curve_py.records.volume_map import crc32c
 
 _FRAME = struct.Struct("<HBBIIIQ")  # docs/formats/wire.md
 _MAGIC = 0xC5B7

@@ -20,8 +20,8 @@ from harness.wait import eventually, eventually_async
 
 from curve_py.client import AsyncCluster
 from curve_py.errors import ConflictError, CurveError, FencedError, NoSpaceError
-from curve_py.worker.moves import MoveJob
-from curve_py.worker.worker import Worker
+from curve_py.programs.worker.moves import MoveJob
+from curve_py.programs.worker.worker import Worker
 
 OLD, NEW, METASERVER = "chunkserver-1", "chunkserver-2", "metaserver-1"
 STEPS = ("copying", "frozen", "switched")

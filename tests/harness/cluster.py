@@ -22,12 +22,12 @@ from typing import Any
 
 from curve_py.bench.failover import wait_caught_up
 from curve_py.client import ChunkserverInfo, Cluster
-from curve_py.discovery.directory import ClusterDirectory, Description
+from curve_py.client.discovery.directory import ClusterDirectory, Description
 from curve_py.errors import CurveError
 from curve_py.local.cluster import COPYSETS, LocalCluster, service_names
 from curve_py.local.processes import clean_environment, console_script
+from curve_py.parsing.sizes import parse_size
 from curve_py.proto import meta_pb2 as pb
-from curve_py.sizes import parse_size
 from harness import wait
 from harness.programs.command_line import run_curve
 from harness.programs.exits import kill_and_wait

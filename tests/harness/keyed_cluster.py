@@ -11,7 +11,7 @@ from pathlib import Path
 import httpx
 
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.service.tokens import issue_token
 from harness.cluster import RunningCluster
 

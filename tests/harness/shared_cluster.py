@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from curve_py.errors import CurveError
-from curve_py.export_control.exports import Exports
 from curve_py.local.cluster import DEFAULT_POOL
+from curve_py.local.exports.exports import Exports
 from harness.cluster import RunningCluster, processes_of
 from harness.wait import WaitTimeoutError, eventually
 

@@ -19,7 +19,7 @@ from harness.nodes.growing_disk import (
 
 from csi_driver.mounter import ext4
 from csi_driver.mounter.programs import CommandError
-from curve_py.sizes import format_size
+from curve_py.parsing.sizes import format_size
 
 SPARSE = "/dev/shm"
 layouts = pytest.mark.parametrize("classic", [False, True], ids=["new", "classic"])

@@ -18,12 +18,12 @@ from harness.loads.verifying_client import verified_writes
 from harness.paths import ROOT
 from harness.wait import eventually
 
+from curve_py.base.version import FLOOR_VERSION, VERSION
 from curve_py.client.chunkservers.stops import end_turn, request_stop
 from curve_py.client.core.calls import run
 from curve_py.local.processes import clean_environment, console_script
 from curve_py.proto.meta_pb2 import STOP_NEED_ALL
 from curve_py.records.chunkservers import store_id_bytes
-from curve_py.version import FLOOR_VERSION, VERSION
 
 BOUND_SECONDS = 120
 

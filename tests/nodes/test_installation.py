@@ -11,7 +11,7 @@ from harness.kubernetes.small.api import NAMESPACE, is_ready
 from harness.kubernetes.small.cluster import SmallBed
 from harness.kubernetes.small.log_server import serving_logs
 
-from csi_driver.operator.places import BOOT
+from kube_operator.places import BOOT
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
 

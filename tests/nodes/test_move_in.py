@@ -17,12 +17,12 @@ from harness.kubernetes.small.api import TOKEN, is_ready
 from harness.kubernetes.small.cluster import SmallBed
 from harness.kubernetes.workload import claim, pod
 
-from csi_driver.move_in.api import Api
-from csi_driver.move_in.checks import Options
-from csi_driver.move_in.gate import BINDINGS, POLICIES, delete_gate
-from csi_driver.move_in.move import abort, move_in
-from csi_driver.move_in.record import LABEL, key_of
 from curve_py.errors import CurveError
+from kube_operator.move_in.api import Api
+from kube_operator.move_in.checks import Options
+from kube_operator.move_in.gate import BINDINGS, POLICIES, delete_gate
+from kube_operator.move_in.move import abort, move_in
+from kube_operator.move_in.record import LABEL, key_of
 
 pytestmark = pytest.mark.timeout(900)
 

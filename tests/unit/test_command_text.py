@@ -7,9 +7,9 @@ import subprocess
 import pytest
 from harness.paths import ROOT
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 
-PACKAGES = ("chunkserver", "csi_driver", "curve_py", "metaserver", "node_agent")
+PACKAGES = ("chunkserver", "csi_driver", "kube_operator", "curve_py", "metaserver", "node_agent")
 PROGRAMS = r"curve|curve-operator|\$operator|\$?kubectl|helm|journalctl|systemctl|chmod|chown|lsblk"
 # These texts begin with the word curve, and are signed or hashed.
 NO_COMMANDS = ("curve proof of", "curve backup key", "curve grpc request", "curve mirror \0")
@@ -60,4 +60,4 @@ def test_the_search_finds_a_value_in_a_command_and_no_other():
 def test_only_command_text_puts_values_into_commands():
     files = (path for package in PACKAGES for path in (ROOT / package).rglob("*.py"))
     found = [f"{path}:{line}" for path in files for line in commands_with_values(path.read_text())]
-    assert not found, "use curve_py.command_text"
+    assert not found, "use curve_py.base.command_text"

@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from curve_py import supervisor
+from curve_py.base import supervisor
 from curve_py.errors import UnavailableError
 
 ROOT = Path(__file__).parents[2]
-PACKAGES = ("chunkserver", "csi_driver", "curve_py", "metaserver", "node_agent")
+PACKAGES = ("chunkserver", "csi_driver", "kube_operator", "curve_py", "metaserver", "node_agent")
 # A TaskGroup raises the failures of its tasks, so its `create_task` does not count.
 BARE = re.compile(r"(asyncio|loop|loop\(\))\.(create_task|ensure_future)\(|\bThread\(")
 # The tasks and threads that need no supervisor, counted by file.
@@ -29,12 +29,12 @@ AWAITED = {  # their result or failure reaches a caller, is logged, or stops the
     "curve_py/client/clones/local_load.py": 1,
     "curve_py/client/core/async_volume.py": 1,
     "curve_py/client/core/map_watch.py": 1,
-    "curve_py/export/exporter.py": 1,
+    "curve_py/programs/exporter/exporter.py": 1,
     "curve_py/backup/reading.py": 1,
-    "curve_py/jobs/job.py": 1,
+    "curve_py/transfers/jobs/job.py": 1,
     "curve_py/service/disk_watch.py": 1,
-    "curve_py/sources/qemu.py": 1,
-    "curve_py/worker/child.py": 1,
+    "curve_py/transfers/sources/qemu.py": 1,
+    "curve_py/programs/worker/child.py": 1,
     "metaserver/features/access/revoking.py": 1,
     "metaserver/features/clones/flattening.py": 1,
     "metaserver/features/pools/duties.py": 1,
@@ -45,19 +45,19 @@ AWAITED = {  # their result or failure reaches a caller, is logged, or stops the
     "node_agent/removal.py": 1,
 }
 BRIEF = {  # one step, one connection, or a wait for one event
-    "csi_driver/operator/declarations.py": 2,
-    "csi_driver/operator/founder.py": 1,
-    "curve_py/addresses.py": 1,
+    "kube_operator/declarations.py": 2,
+    "kube_operator/founder.py": 1,
+    "curve_py/parsing/addresses.py": 1,
     "curve_py/cli/completion.py": 1,
     "curve_py/client/core/async_connection.py": 1,
-    "curve_py/export/stand_in.py": 1,
+    "curve_py/programs/exporter/stand_in.py": 1,
     "curve_py/linux/programs.py": 1,
     "curve_py/service/acceptor.py": 1,
     "curve_py/service/channel.py": 1,
     "curve_py/service/native_events.py": 1,
     "curve_py/service/relay.py": 1,
     "curve_py/service/reopening.py": 1,
-    "curve_py/worker/main.py": 1,
+    "curve_py/programs/worker/main.py": 1,
     "metaserver/adapters/chunkserver_gateway.py": 1,
     "metaserver/adapters/free_space.py": 1,
 }
@@ -72,7 +72,9 @@ def test_the_product_starts_no_loop_beside_the_supervisor():
         for _ in BARE.finditer(path.read_text())
     )
     bare = found - Counter(AWAITED) - Counter(BRIEF)
-    assert not bare, "use `keep`, `keep_in_thread`, `start` or `first_of` of curve_py.supervisor"
+    assert not bare, (
+        "use `keep`, `keep_in_thread`, `start` or `first_of` of curve_py.base.supervisor"
+    )
 
 
 @pytest.fixture(autouse=True)

@@ -14,29 +14,30 @@ from csi_driver.mounter import xfs
 from csi_driver.request import capacity, mkfs_options
 from csi_driver.share_server import ganesha_config
 from csi_driver.share_server.helper import directories, ganesha
-from curve_py import types, user_files
 from curve_py.access import certificates
 from curve_py.backup.documents import DOCUMENT_BYTES_MAX, SEGMENTS_MAX
 from curve_py.backup.layout import LEASE_SECONDS
 from curve_py.backup.patience import PATIENCE_SECONDS
 from curve_py.backup.unreadable import LOAD_SUSPECT_SECONDS, SUSPECT_SECONDS
+from curve_py.base import types
+from curve_py.base.types import CLONES_END_AT
 from curve_py.bench import suites
 from curve_py.cli.cluster.dashboard import _VALID_SECONDS_MAX as TOKEN_SECONDS_MAX
 from curve_py.cli.completion import WAIT_SECONDS as COMPLETION_SECONDS
 from curve_py.cli.metadata.restore import _BACKUP_BYTES_MAX as COMPRESSED_BYTES_MAX
-from curve_py.discovery.host_layout import DISKS_MAX, STORES_PER_DISK_MAX
+from curve_py.client.discovery.host_layout import DISKS_MAX, STORES_PER_DISK_MAX
 from curve_py.host.disks import _DEVICE_BYTES_MIN
 from curve_py.host.memory_check import RESERVED_BYTES
 from curve_py.linux import kernel_ublk
-from curve_py.luks import header, passphrase
+from curve_py.linux.luks import header, passphrase
+from curve_py.parsing import user_files
+from curve_py.parsing.sizes import format_size
 from curve_py.rules import memory_budget, store_memory
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
 from curve_py.rules.selection import CONDITIONS_MAX
 from curve_py.service.auth import WINDOW_MS
-from curve_py.sizes import format_size
-from curve_py.sources import archives, members, ova
-from curve_py.sources.unpacking import LAYERS_MAX
-from curve_py.types import CLONES_END_AT
+from curve_py.transfers.sources import archives, members, ova
+from curve_py.transfers.sources.unpacking import LAYERS_MAX
 from metaserver.api.rest.shapes import PAGE_DEFAULT, PAGE_MAX
 from metaserver.domain.fencing import REVOKED_MAX
 from metaserver.domain.limits import TRASH_SECONDS_MAX

@@ -14,8 +14,8 @@ from typing import Any
 
 import typer.main
 
+from curve_py.base.version import VERSION
 from curve_py.cli.tree import app
-from curve_py.version import VERSION
 
 from doctools.tables import commands, settings
 

@@ -19,7 +19,15 @@ NATIVE = ("native", "cmake", "CMakeLists.txt")
 # Everything that ships, apart from the manual, and the scripts that package it.
 PRODUCT = (
     *NATIVE,
-    *("curve_py", "metaserver", "chunkserver", "csi_driver", "node_agent", "deploy"),
+    *(
+        "curve_py",
+        "metaserver",
+        "chunkserver",
+        "csi_driver",
+        "kube_operator",
+        "node_agent",
+        "deploy",
+    ),
     *("pyproject.toml", "tools/constraints.txt", "tools/package", "tools/packaging"),
     *("tools/lib.sh", "tools/cross.sh", "tools/fetch-ganesha", "tools/doctools/man_pages.py"),
     *("tools/bench/suites", ":!native/sim", ":!native/*_test.cc", ":!native/*/testing/*"),

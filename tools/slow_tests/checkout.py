@@ -27,7 +27,7 @@ class Checkout:
     def __init__(self, root: Path) -> None:
         self.root = root
         self.commit = git(root, "rev-parse", "HEAD")
-        source = git(root, "show", f"{self.commit}:curve_py/version.py")
+        source = git(root, "show", f"{self.commit}:curve_py/base/version.py")
         self.version: str = re.findall(r'(?m)^VERSION = "(.*)"', source)[0]
 
     def digest(self, paths: tuple[str, ...]) -> str:

@@ -23,13 +23,13 @@ from csi_driver.request.volume_request import VolumeRequest
 from curve_py.backup.keys import Key, parse_key, read_key
 from curve_py.backup.named import BoundName
 from curve_py.backup.requests import restore_request
+from curve_py.base.types import SECTOR_BYTES
 from curve_py.errors import ExistsError, NotFoundError, UnauthenticatedError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import snapshot_pb2, transfer_pb2
 from curve_py.rules.labels import restored_labels
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.sources.images import inspect_image
-from curve_py.types import SECTOR_BYTES
+from curve_py.transfers.sources.images import inspect_image
 
 
 async def local_snapshot(

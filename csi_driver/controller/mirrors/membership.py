@@ -15,12 +15,12 @@ from csi_driver.request.backup_parameters import SECRET_PRIVATE_KEY, credentials
 from csi_driver.request.handle import parse_handle, parse_share_handle
 from csi_driver.request.volume_request import VolumeRequest, volume_name
 from curve_py.backup.keys import parse_key
+from curve_py.base.types import MIRROR_VOLUMES_MAX
 from curve_py.errors import NotFoundError
-from curve_py.mirror.requests import enable_request, key_for
 from curve_py.proto import meta_pb2
 from curve_py.proto import mirror_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.types import MIRROR_VOLUMES_MAX
+from curve_py.transfers.mirror.requests import enable_request, key_for
 
 
 async def prepare(

@@ -13,10 +13,10 @@ from csi_driver.controller.mirrors.manifests import Manifest, best_class, manife
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.request.volume_request import LABEL_CLAIM, LABEL_NAME, LABEL_REQUEST
 from csi_driver.share_records import describe_share
+from curve_py.base.command_text import command_text
 from curve_py.client import Cluster, MirrorInfo
-from curve_py.command_text import command_text
-from curve_py.durations import format_duration
 from curve_py.errors import ConflictError, NotFoundError
+from curve_py.parsing.durations import format_duration
 from curve_py.proto import meta_pb2, share_pb2
 
 

@@ -18,11 +18,11 @@ from csi_driver.proto import csi_pb2 as csi
 from csi_driver.request.capacity import clone_size, with_header
 from csi_driver.request.handle import parse_handle
 from csi_driver.request.volume_request import VolumeRequest
+from curve_py.base.types import SECTOR_BYTES
 from curve_py.errors import ExistsError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import snapshot_pb2
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.types import SECTOR_BYTES
 
 _FILE_SYSTEMS = {pb.VOLUME_CONTENT_EXT4: "ext4", pb.VOLUME_CONTENT_XFS: "xfs"}
 

@@ -17,7 +17,7 @@ from csi_driver.failures import invalid, out_of_range
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.proto.csi_pb2_grpc import SnapshotMetadataServicer
 from curve_py.client.async_cluster import AsyncCluster
-from curve_py.luks.header import HEADER_BYTES
+from curve_py.linux.luks.header import HEADER_BYTES
 from curve_py.proto import snapshot_pb2 as pb
 
 RANGES_MAX = 4096  # of one message

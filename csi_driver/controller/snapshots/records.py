@@ -22,12 +22,12 @@ from csi_driver.request.handle import (
     parse_snapshot_handle,
 )
 from csi_driver.request.volume_request import LABEL_NAME
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
+from curve_py.base.types import CSI_BACKUP_LABEL
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.types import CSI_BACKUP_LABEL
 
 GROUP_PREFIX = "curve-group-"  # the CSI id of a group is this and the group's name
 LABEL_BACKUP = CSI_BACKUP_LABEL

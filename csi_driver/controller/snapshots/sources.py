@@ -13,7 +13,7 @@ from csi_driver.controller.snapshots.records import find_volume
 from csi_driver.failures import invalid
 from csi_driver.request.handle import Handle
 from csi_driver.request.volume_request import LABEL_NAME, VolumeRequest
-from curve_py.luks.header import LABEL, LABEL_VALUE
+from curve_py.linux.luks.header import LABEL, LABEL_VALUE
 from curve_py.proto import snapshot_pb2
 from curve_py.service.meta_client import AsyncMetaClient
 

@@ -23,10 +23,10 @@ from csi_driver.request.backup_parameters import SNAPSHOT_MEANINGS
 from csi_driver.request.handle import parse_handle, parse_share_handle
 from csi_driver.request.parameters import KUBERNETES_PREFIX
 from csi_driver.request.volume_request import LABEL_NAME, volume_name
+from curve_py.base.types import NAME_CHARACTERS_MAX
 from curve_py.errors import ExistsError
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.types import NAME_CHARACTERS_MAX
 
 LABEL_OBJECT = "kubernetes.snapshot"
 _ID_CHARACTERS_MAX = 128  # of CSI

@@ -20,7 +20,7 @@ from csi_driver.node.nvme.initiator import Connection, Initiator
 from csi_driver.node.nvme.paths import Route, is_fenced
 from csi_driver.node.nvme.routes import Routes
 from csi_driver.request.handle import Handle
-from curve_py import supervisor
+from curve_py.base import supervisor
 from curve_py.proto import agent_pb2 as pb
 from curve_py.records.volumes import AttachMode
 

@@ -18,7 +18,7 @@ from csi_driver.mounter.client import Mounter, MountError
 from csi_driver.mounter.nvme_table import Controller, Disk, Subsystem
 from csi_driver.node.nvme.paths import Gateway, Route, plan_paths
 from csi_driver.nvme_host import is_of_node, uuid_in
-from curve_py.nvme import subsystem_nqn
+from curve_py.records.nvme import subsystem_nqn
 
 _log = logging.getLogger(__name__)
 

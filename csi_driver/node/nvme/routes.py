@@ -12,10 +12,10 @@ from collections import OrderedDict
 from csi_driver.node.nvme.paths import Gateway, Route
 from csi_driver.request.handle import Handle, Transport
 from curve_py.errors import NotFoundError
+from curve_py.parsing.addresses import split_address
 from curve_py.proto import gateway_pb2 as pb
 from curve_py.proto import meta_pb2
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.volume_map import split_address
 
 _REMEMBERED_MAX = 16_384
 

@@ -13,7 +13,7 @@ from csi_driver.mounter.client import Mounter
 from csi_driver.node.shares.mounts import Answer, answer_of
 from csi_driver.request.handle import ShareHandle
 from csi_driver.share_records import find_share, is_served, publication_of
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.linux.mount_table import Mount
 from curve_py.proto import share_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient

@@ -6,7 +6,7 @@ import contextlib
 
 from csi_driver.mounter.programs import CommandError
 from csi_driver.share_server.paths import SharePaths
-from curve_py.files import make_private
+from curve_py.base.files import make_private
 
 
 def create_home(paths: SharePaths, floating_address: str) -> None:

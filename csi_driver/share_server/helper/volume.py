@@ -20,7 +20,7 @@ from uuid import UUID
 from csi_driver.mounter import mount_options
 from csi_driver.mounter.programs import CommandError
 from csi_driver.share_server.paths import NEW_DIRECTORY_MODE, SharePaths
-from curve_py.types import SECTOR_BYTES
+from curve_py.base.types import SECTOR_BYTES
 
 # XFS creates no directory without some free space, so a full share could not record its clients.
 # A file holds space back, and each start on a full share releases one step of it.

@@ -12,6 +12,7 @@ import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
+from curve_py.base.types import SECTOR_BYTES
 from curve_py.bench.bad_link import Network
 from curve_py.bench.locality.runs import Runs
 from curve_py.bench.locality.zones import (
@@ -24,7 +25,6 @@ from curve_py.bench.locality.zones import (
 from curve_py.bench.observer import Observer
 from curve_py.bench.verdict import Figure, Target
 from curve_py.client import Cluster, Volume
-from curve_py.types import SECTOR_BYTES
 
 WEIGHTS = tuple(1 / rank for rank in range(1, 31))  # the volumes' loads, by Zipf's law
 _TARGET = Target("traffic", "between zones per request, 30 volumes", must=0.9)

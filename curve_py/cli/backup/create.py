@@ -22,7 +22,7 @@ from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import wait_for
 from curve_py.client import Cluster
 from curve_py.errors import CurveError
-from curve_py.sizes import format_size
+from curve_py.parsing.sizes import format_size
 
 
 def run(

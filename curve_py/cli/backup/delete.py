@@ -19,7 +19,7 @@ from curve_py.cli.options import AnyDirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.verb import NamesArgument, for_each
 from curve_py.errors import NotFoundError
-from curve_py.sizes import format_size
+from curve_py.parsing.sizes import format_size
 
 
 def run(

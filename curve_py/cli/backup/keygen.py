@@ -9,7 +9,7 @@ from curve_py.backup.keys import create_key_file, read_key
 from curve_py.cli import repeat
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
-from curve_py.user_files import expand_home
+from curve_py.parsing.user_files import expand_home
 
 
 def run(file: Path, json: JsonOption = False) -> None:

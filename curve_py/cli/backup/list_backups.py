@@ -18,7 +18,7 @@ from curve_py.cli.backup.options import (
 from curve_py.cli.options import AnyDirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
-from curve_py.sizes import format_size
+from curve_py.parsing.sizes import format_size
 
 _TERMINAL_ROWS = 1000
 

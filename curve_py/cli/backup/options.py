@@ -12,7 +12,7 @@ import typer
 from curve_py.backup.location import is_name
 from curve_py.backup.named import bind
 from curve_py.client import BackupOrders, Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
 from curve_py.local.running import check_running
 from curve_py.proto.meta_pb2 import GetClusterInfoRequest

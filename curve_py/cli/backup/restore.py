@@ -28,11 +28,11 @@ from curve_py.cli.snapshot.fields import time_text
 from curve_py.cli.task.transfers import report_load
 from curve_py.cli.traits import volume_traits
 from curve_py.client import Cluster, VolumeInfo
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
-from curve_py.jobs.allocator import keep_buffers
 from curve_py.local.running import check_running
 from curve_py.rules import inheritance
+from curve_py.transfers.jobs.allocator import keep_buffers
 
 _DAMAGED = 3
 

@@ -14,7 +14,7 @@ from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
 from curve_py.cli.tables import PROPERTIES
-from curve_py.sizes import format_size
+from curve_py.parsing.sizes import format_size
 
 
 def run(

@@ -13,7 +13,7 @@ from curve_py.cli.bench.figures import CheckOption, print_figures
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.errors import InvalidError
-from curve_py.sizes import format_size, parse_size
+from curve_py.parsing.sizes import format_size, parse_size
 
 if TYPE_CHECKING:
     from curve_py.bench.backups import Samples

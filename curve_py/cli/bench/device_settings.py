@@ -20,7 +20,7 @@ from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.errors import InvalidError
 from curve_py.linux.read_ahead import parse_read_ahead
-from curve_py.sizes import parse_size
+from curve_py.parsing.sizes import parse_size
 
 
 @ended_in_order()

@@ -14,7 +14,7 @@ from curve_py.bench.temporary import temporary_cluster
 from curve_py.bench.verdict import KEPT_WORDS
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.local.cluster import LocalCluster
 
 

@@ -23,7 +23,7 @@ from curve_py.bench.verdict import KEPT_WORDS
 from curve_py.cli.bench.figures import RoundTripOption
 from curve_py.cli.options import JsonOption, seconds_option
 from curve_py.cli.output import Output
-from curve_py.sizes import format_size, parse_size
+from curve_py.parsing.sizes import format_size, parse_size
 
 
 @ended_in_order()

@@ -16,6 +16,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.types import log_bytes
 from curve_py.bench import scenarios
 from curve_py.bench.bad_link import delayed_network
 from curve_py.bench.ending import ended_in_order
@@ -68,11 +69,10 @@ from curve_py.bench.temporary import (
 from curve_py.cli.bench.figures import RoundTripOption
 from curve_py.cli.options import seconds_option
 from curve_py.cli.output import Output
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
 from curve_py.local.cluster import LocalCluster
-from curve_py.sizes import parse_size
-from curve_py.types import log_bytes
+from curve_py.parsing.sizes import parse_size
 
 
 @ended_in_order()

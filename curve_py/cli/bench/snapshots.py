@@ -19,7 +19,7 @@ from curve_py.cli.bench.figures import (
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.errors import InvalidError
-from curve_py.sizes import format_size, parse_size
+from curve_py.parsing.sizes import format_size, parse_size
 
 
 @ended_in_order()

@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.types import CHUNK_BYTES
 from curve_py.bench.ending import ended_in_order
 from curve_py.bench.terabytes import SMALL_BYTES, Plan, measure
 from curve_py.bench.verdict import Figure
@@ -13,8 +14,7 @@ from curve_py.cli.bench.figures import CheckOption, print_figures
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.errors import InvalidError
-from curve_py.sizes import format_size, parse_size
-from curve_py.types import CHUNK_BYTES
+from curve_py.parsing.sizes import format_size, parse_size
 
 _SIZES = ("100GiB", "1TiB")
 _VOLUME_BYTES_MAX = 12 * 1024**4  # its sparse file still fits ext4

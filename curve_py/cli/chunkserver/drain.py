@@ -11,7 +11,7 @@ from curve_py.cli.chunkserver.names import Names
 from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 
 
 def run(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from curve_py.client import ChunkserverInfo, Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import InvalidError, NotFoundError
 
 _PREFIX_CHARACTERS_MIN = 4

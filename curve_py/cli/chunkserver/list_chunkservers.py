@@ -7,8 +7,8 @@ from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import PoolFilter, selection
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.sizes import format_size
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.parsing.sizes import format_size
 
 
 def run(

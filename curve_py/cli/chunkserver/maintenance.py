@@ -13,7 +13,7 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
 from curve_py.client import ChunkserverInfo, Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import InvalidError
 
 

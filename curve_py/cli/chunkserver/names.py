@@ -11,7 +11,7 @@ from dataclasses import asdict
 from typing import Any
 
 from curve_py.client import ChunkserverInfo, Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import UnavailableError
 
 

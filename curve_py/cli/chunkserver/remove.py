@@ -15,7 +15,7 @@ from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.questions import giving_up
 from curve_py.client import Cluster, Loss
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.local.cluster import LocalCluster
 
 

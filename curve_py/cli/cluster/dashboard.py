@@ -11,16 +11,15 @@ import typer
 from curve_py.access.credential import Credential
 from curve_py.access.key import Key
 from curve_py.access.keyring import Keyring
-from curve_py.addresses import is_loopback, parse_address
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client.core import calls
+from curve_py.client.discovery.resolve import resolve
 from curve_py.client.status.health import ask_nodes
-from curve_py.discovery.resolve import resolve
-from curve_py.durations import format_duration, parse_duration
 from curve_py.errors import ConfigError, CurveError, InvalidError, UnavailableError
+from curve_py.parsing.addresses import is_loopback, parse_address, split_address
+from curve_py.parsing.durations import format_duration, parse_duration
 from curve_py.service.meta_client import MetaClient
-from curve_py.volume_map import split_address
 
 _VALID_SECONDS_MAX = 90 * 86400
 

@@ -14,10 +14,10 @@ import typer
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.durations import parse_duration
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ExistsError, NotFoundError
-from curve_py.user_files import expand_home
+from curve_py.parsing.durations import parse_duration
+from curve_py.parsing.user_files import expand_home
 
 
 def run(
@@ -35,9 +35,9 @@ def run(
 
     The archive holds no secret and no data of volumes. The metaservers need not answer.
     """
-    from curve_py.diagnostics import of_cluster, of_host  # too slow for a --help
-    from curve_py.diagnostics.archive import Archive
-    from curve_py.diagnostics.redaction import Redactor
+    from curve_py.host.diagnostics import of_cluster, of_host  # too slow for a --help
+    from curve_py.host.diagnostics.archive import Archive
+    from curve_py.host.diagnostics.redaction import Redactor
 
     since_ms = 1000 * max(0, int(time.time()) - parse_duration(since))
     path, directory = _target(file), ClusterDirectory(dir)

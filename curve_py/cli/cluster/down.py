@@ -8,12 +8,12 @@ import typer
 
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.export_control.exports import Exports
-from curve_py.export_control.vhost_user_exports import VhostUserExports
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import LocalCluster
 from curve_py.local.elsewhere import check_meant
+from curve_py.local.exports.exports import Exports
+from curve_py.local.exports.vhost_user_exports import VhostUserExports
 from curve_py.local.processes import stop_strays
 from curve_py.local.relocation import check_may_stop
 from curve_py.local.share_server import LocalShareServer

@@ -8,12 +8,12 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.types import EventKind
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
 from curve_py.client import Cluster, Event
-from curve_py.durations import parse_duration
-from curve_py.types import EventKind
+from curve_py.parsing.durations import parse_duration
 
 
 def run(

@@ -9,7 +9,7 @@ from curve_py.cli.cluster.verdict import finding_lines, health_fields
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster, Severity
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.host.lost_addresses import with_lost_addresses
 
 _EXIT_CODES = {Severity.OK: 0, Severity.WARN: 1, Severity.ERROR: 2}

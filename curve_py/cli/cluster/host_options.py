@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from curve_py.access.host_keys import SERVICE_ROLES
-from curve_py.command_text import command_text
-from curve_py.durations import parse_duration
+from curve_py.base.command_text import command_text
 from curve_py.errors import InvalidError
+from curve_py.parsing.durations import parse_duration
 
 if TYPE_CHECKING:
     from curve_py.host.setup import Outcome

@@ -15,11 +15,11 @@ from curve_py.cli.cluster import host_options as shared
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.discovery.host_layout import METASERVER_PORTS, Layout
-from curve_py.discovery.resolve import check_no_other_key
-from curve_py.durations import format_duration
+from curve_py.client.discovery.host_layout import METASERVER_PORTS, Layout
+from curve_py.client.discovery.resolve import check_no_other_key
 from curve_py.errors import InvalidError
-from curve_py.sizes import parse_size
+from curve_py.parsing.durations import format_duration
+from curve_py.parsing.sizes import parse_size
 
 
 def run(

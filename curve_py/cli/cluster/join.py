@@ -10,10 +10,10 @@ import typer
 from curve_py.cli.cluster import host_options as shared
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
-from curve_py.discovery.host_layout import Layout
+from curve_py.client.discovery.host_layout import Layout
 from curve_py.errors import InvalidError
-from curve_py.sizes import parse_size
-from curve_py.user_files import decode_text, expand_home
+from curve_py.parsing.sizes import parse_size
+from curve_py.parsing.user_files import decode_text, expand_home
 
 
 def run(

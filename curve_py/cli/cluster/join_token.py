@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.command_text import command_text
 from curve_py.cli.cluster import host_options as shared
 from curve_py.cli.cluster.dashboard import http_addresses
 from curve_py.cli.options import DirOption, JsonOption
@@ -13,9 +14,8 @@ from curve_py.cli.output import Output
 from curve_py.client import Cluster
 from curve_py.client.access.security import prepare_for_keys
 from curve_py.client.core import calls
-from curve_py.command_text import command_text
-from curve_py.discovery.resolve import resolve
-from curve_py.durations import format_duration
+from curve_py.client.discovery.resolve import resolve
+from curve_py.parsing.durations import format_duration
 
 
 def run(

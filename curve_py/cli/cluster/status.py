@@ -18,22 +18,22 @@ from curve_py.cli.task.words import progress_sentence
 from curve_py.client import Cluster, GatewayList, ShareList
 from curve_py.client.agent import AgentClient
 from curve_py.client.core import calls
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.client.pools.operations import pool_info
 from curve_py.client.status import health
-from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, UnavailableError
 from curve_py.host.lost_addresses import with_lost_addresses
 from curve_py.local.agent import LocalAgent
 from curve_py.local.processes import SHARE_SERVER, Processes
 from curve_py.local.running import check_running
 from curve_py.local.share_server import LocalShareServer
+from curve_py.parsing.sizes import format_size
 from curve_py.records.chunkservers import ChunkserverInfo, chunkserver_info
 from curve_py.records.pools import PoolInfo
 from curve_py.records.status import cluster_status
 from curve_py.rules.health.features import feature_states
 from curve_py.rules.health.survey import Survey
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
-from curve_py.sizes import format_size
 
 _COLUMNS = ("service", "role", "state", "+#pid", "address", "+metrics", "version", "+host")
 _AGENT_SECONDS = 2.0

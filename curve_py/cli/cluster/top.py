@@ -17,13 +17,13 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
+from curve_py.base.types import ACTIVITY_VOLUMES_MAX
 from curve_py.cli.chunkserver.names import Names
 from curve_py.cli.options import DirOption, JsonOption, seconds_option
 from curve_py.cli.output import Output, printable
 from curve_py.client import Cluster, IoRates
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import UnavailableError
-from curve_py.types import ACTIVITY_VOLUMES_MAX
 
 _COLUMNS = ("reads/s", "writes/s", "r MiB/s", "w MiB/s", "r ms", "w ms", "near")
 _OTHER_LINES = 6  # of a screen, beside the rows of volumes and disks

@@ -11,22 +11,22 @@ import typer
 from curve_py.access.credential import Credential
 from curve_py.access.files import write_file
 from curve_py.access.steps import new_keyring
+from curve_py.base.command_text import command_text
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.command_text import command_text
-from curve_py.discovery.directory import ClusterDirectory, Description
+from curve_py.client.discovery.directory import ClusterDirectory, Description
 from curve_py.errors import ConflictError, CurveError
-from curve_py.export_control.exports import Exports, export_fields
-from curve_py.export_control.vhost_user_exports import VhostUserExports
 from curve_py.host.doctor import check_machine
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import REPLICAS, LocalCluster, service_names
 from curve_py.local.elsewhere import check_meant
+from curve_py.local.exports.exports import Exports, export_fields
+from curve_py.local.exports.vhost_user_exports import VhostUserExports
 from curve_py.local.processes import AGENT, SHARE_SERVER
 from curve_py.local.relocation import relocate
 from curve_py.local.share_server import LocalShareServer
+from curve_py.parsing.sizes import parse_size
 from curve_py.rules.health.wording import counted
-from curve_py.sizes import parse_size
 
 
 def run(

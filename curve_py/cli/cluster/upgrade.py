@@ -8,19 +8,19 @@ from typing import Annotated
 import typer
 
 from curve_py.access.credential import Credential
-from curve_py.chart import by_place
+from curve_py.base.chart import by_place
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.discovery.client_settings import read_client_settings
-from curve_py.discovery.host_layout import Layout
-from curve_py.discovery.resolve import check_no_other_key
-from curve_py.durations import parse_duration
+from curve_py.client.discovery.client_settings import read_client_settings
+from curve_py.client.discovery.host_layout import Layout
+from curve_py.client.discovery.resolve import check_no_other_key
 from curve_py.errors import NotFoundError, UnsupportedError
 from curve_py.host.record import HostRecord
 from curve_py.host.restarting import HostServices
 from curve_py.host.services import Services
 from curve_py.host.upgrading import Upgrade
+from curve_py.parsing.durations import parse_duration
 
 
 def run(

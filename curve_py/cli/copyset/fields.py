@@ -6,9 +6,9 @@ import re
 from dataclasses import asdict
 from typing import Any
 
+from curve_py.base.types import copyset_id
 from curve_py.client import CopysetInfo
 from curve_py.errors import InvalidError
-from curve_py.types import copyset_id
 
 
 def copyset_fields(copyset: CopysetInfo) -> dict[str, Any]:

@@ -14,7 +14,7 @@ from curve_py.cli.copyset.losses import note_loss
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster, LostMajority
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 
 UNFINISHED_EXIT = 3
 _WAIT_SECONDS = 60.0

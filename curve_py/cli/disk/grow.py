@@ -10,9 +10,9 @@ import typer
 from curve_py.cli.cluster import host_options as shared
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
-from curve_py.discovery.host_layout import Layout
+from curve_py.client.discovery.host_layout import Layout
 from curve_py.errors import InvalidError
-from curve_py.sizes import format_size, parse_size
+from curve_py.parsing.sizes import format_size, parse_size
 
 if TYPE_CHECKING:
     from curve_py.host.growing import Growth

@@ -3,8 +3,8 @@
 from curve_py.cli.cluster import host_options as shared
 from curve_py.cli.options import JsonOption, WideOption
 from curve_py.cli.output import Output
-from curve_py.discovery.host_layout import Layout
-from curve_py.sizes import format_size
+from curve_py.client.discovery.host_layout import Layout
+from curve_py.parsing.sizes import format_size
 
 
 def run(

@@ -10,7 +10,7 @@ from curve_py.cli.cluster import host_options as shared
 from curve_py.cli.options import AcceptRiskOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.questions import giving_up
-from curve_py.discovery.host_layout import Layout
+from curve_py.client.discovery.host_layout import Layout
 
 
 def run(

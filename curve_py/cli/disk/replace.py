@@ -11,9 +11,9 @@ import typer
 from curve_py.cli.cluster import host_options as shared
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
-from curve_py.discovery.host_layout import Layout
+from curve_py.client.discovery.host_layout import Layout
+from curve_py.parsing.sizes import parse_size
 from curve_py.rules.pool_settings import parse_disk_class
-from curve_py.sizes import parse_size
 
 
 def run(

@@ -8,7 +8,7 @@ from curve_py.cli.cluster import host_options as shared
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.showing import show_record
-from curve_py.discovery.host_layout import Layout
+from curve_py.client.discovery.host_layout import Layout
 
 
 def run(

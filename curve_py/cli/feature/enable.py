@@ -7,10 +7,10 @@ from typing import Annotated
 import typer
 
 from curve_py.access.keyring import Step
+from curve_py.base.features import NEWEST_LOG
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.features import NEWEST_LOG
 
 
 def run(

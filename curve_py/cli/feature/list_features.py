@@ -9,7 +9,7 @@ from curve_py.cli.feature.lines import feature_lines
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 
 
 def run(

@@ -26,7 +26,7 @@ from curve_py.cli.options import DirOption, JsonOption, RawOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster, ExportInfo
 from curve_py.client.gateways.operations import WAIT_SECONDS
-from curve_py.lists import split_list
+from curve_py.parsing.lists import split_list
 
 _REMEDY = "Change it with `curve gateway allow`, `disallow` or `move`."
 

@@ -7,10 +7,10 @@ from typing import Annotated, Any
 
 import typer
 
+from curve_py.base.command_text import command_text
 from curve_py.cli.options import seconds_option
 from curve_py.cli.output import Output
 from curve_py.client import Cluster, ExportInfo
-from curve_py.command_text import command_text
 
 VolumeArgument = Annotated[str, typer.Argument(help="Name of the volume.", show_default=False)]
 GatewayOption = Annotated[

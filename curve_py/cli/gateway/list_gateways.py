@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
-from curve_py.chart import by_place
+from curve_py.base.chart import by_place
 from curve_py.cli.gateway.fields import (
     export_fields,
     state_text,
@@ -12,7 +12,7 @@ from curve_py.cli.gateway.fields import (
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.sizes import format_size
+from curve_py.parsing.sizes import format_size
 
 
 def run(

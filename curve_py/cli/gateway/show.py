@@ -12,7 +12,7 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.tables import PROPERTIES
 from curve_py.client import Cluster, ExportHostInfo
-from curve_py.sizes import format_size
+from curve_py.parsing.sizes import format_size
 
 
 def run(

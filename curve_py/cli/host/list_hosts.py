@@ -7,7 +7,7 @@ from curve_py.cli.output import Output
 from curve_py.client import Cluster
 from curve_py.client.chunkservers import operations
 from curve_py.client.core import calls
-from curve_py.sizes import format_size
+from curve_py.parsing.sizes import format_size
 
 
 def run(

@@ -6,11 +6,11 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.command_text import command_text
 from curve_py.cli.cluster import host_options as shared
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
-from curve_py.command_text import command_text
-from curve_py.discovery.host_layout import Layout
+from curve_py.client.discovery.host_layout import Layout
 
 
 def run(

@@ -14,7 +14,7 @@ from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption, YesOpt
 from curve_py.cli.output import Output
 from curve_py.cli.questions import giving_up
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 
 
 def run(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from google.protobuf.json_format import MessageToJson
 
-from curve_py.discovery.host_layout import Layout
+from curve_py.client.discovery.host_layout import Layout
 from curve_py.host.restarting import HostServices
 
 

@@ -9,7 +9,7 @@ import typer
 
 from curve_py.cli.options import ReadOnlyOption, SharedOption
 from curve_py.client import AttachMode, Cluster
-from curve_py.export.map_feed import feed_maps
+from curve_py.programs.exporter.map_feed import feed_maps
 from curve_py.records.snapshots import is_snapshot_name
 
 

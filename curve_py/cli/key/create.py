@@ -16,9 +16,9 @@ from curve_py.cli.output import Output
 from curve_py.client import Cluster, KeyInfo
 from curve_py.client.access.keys import own_key
 from curve_py.client.core.calls import run as run_operation
-from curve_py.discovery.resolve import resolve
+from curve_py.client.discovery.resolve import resolve
 from curve_py.errors import UnauthenticatedError
-from curve_py.user_files import expand_home
+from curve_py.parsing.user_files import expand_home
 
 _REMEDY = "A key cannot be changed or written again. Revoke it, or choose another name."
 

@@ -8,13 +8,13 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.command_text import command_text
 from curve_py.cli import repeat
 from curve_py.cli.backup.options import order_lines
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.verb import NamesArgument, for_each
 from curve_py.client import Cluster, KeyInfo
-from curve_py.command_text import command_text
 
 _NAMED_MAX = 20
 

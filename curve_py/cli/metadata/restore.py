@@ -10,18 +10,18 @@ import typer
 import zstandard
 
 from curve_py.backup import metadata
+from curve_py.base.types import CHUNK_BYTES
 from curve_py.cli.backup.options import KeyOption, needless_key
 from curve_py.cli.options import AnyDirOption, JsonOption, seconds_option
 from curve_py.cli.output import Output
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.discovery.resolve import resolve
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.resolve import resolve
 from curve_py.errors import InvalidError
 from curve_py.local.restoring import started_for_restore
+from curve_py.parsing.sizes import parse_size
 from curve_py.proto import restore_pb2 as pb
 from curve_py.rules.restore_report import STORES, report_lines
 from curve_py.service.meta_client import MetaClient
-from curve_py.sizes import parse_size
-from curve_py.types import CHUNK_BYTES
 
 _BACKUP_BYTES_MAX = 60 << 20  # compressed; it travels in one message
 

@@ -16,8 +16,8 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import plan_text
 from curve_py.client import Cluster
-from curve_py.durations import format_duration
 from curve_py.errors import InvalidError
+from curve_py.parsing.durations import format_duration
 
 _KEEP = 24
 

@@ -7,15 +7,15 @@ from typing import Annotated
 
 import typer
 
-from curve_py.addresses import parse_address
 from curve_py.cli.metaserver.fields import id_of, list_fields, name_of, tolerance
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.client.members.operations import MetaserverList
-from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import InvalidError
 from curve_py.local.metaservers import LocalMetaservers
+from curve_py.parsing.addresses import parse_address
 
 _PEER_PORT = 7201
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import asdict
 from typing import Any
 
+from curve_py.client.discovery.directory import Description
 from curve_py.client.members.operations import MetaserverList
-from curve_py.discovery.directory import Description
 from curve_py.errors import InvalidError
 
 ID_HELP = "Its node id or the beginning of it, its address, or its name in `curve status`."

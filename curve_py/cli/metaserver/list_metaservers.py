@@ -6,7 +6,7 @@ from curve_py.cli.metaserver.fields import list_fields, name_of, tolerance
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 
 
 def run(

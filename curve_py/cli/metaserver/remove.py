@@ -10,7 +10,7 @@ from curve_py.cli.metaserver.fields import ID_HELP, id_of, list_fields, name_of,
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.local.metaservers import LocalMetaservers
 
 

@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.command_text import command_text
 from curve_py.cli.mirror.fields import (
     MirrorArgument,
     following,
@@ -14,7 +15,6 @@ from curve_py.cli.mirror.fields import (
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.command_text import command_text
 
 
 def run(

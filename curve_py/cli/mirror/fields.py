@@ -16,7 +16,7 @@ from curve_py.cli import repeat
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
 from curve_py.client import Cluster, MirrorInfo
-from curve_py.durations import format_duration
+from curve_py.parsing.durations import format_duration
 from curve_py.proto import mirror_pb2
 from curve_py.records.mirrors import OnMirror
 

@@ -11,7 +11,7 @@ from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import PoolFilter, selection
 from curve_py.client import Cluster
-from curve_py.durations import format_duration
+from curve_py.parsing.durations import format_duration
 
 
 def run(

@@ -13,8 +13,8 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.tables import PROPERTIES
 from curve_py.client import Cluster
-from curve_py.durations import format_duration
-from curve_py.sizes import format_size
+from curve_py.parsing.durations import format_duration
+from curve_py.parsing.sizes import format_size
 
 
 def run(

@@ -11,7 +11,7 @@ from curve_py.cli.output import Output
 from curve_py.errors import CurveError
 from curve_py.host.doctor import Finding, examine
 from curve_py.linux.programs import find_programs
-from curve_py.user_files import read_toml
+from curve_py.parsing.user_files import read_toml
 
 _PROGRAMS = {
     "setting up a host": ("ip", "setpriv", "sfdisk"),
@@ -49,8 +49,10 @@ def _program_findings() -> Iterator[Finding]:
 
 def _server_findings() -> Iterator[Finding]:
     """What would hinder the servers that `curve init` or `curve join` has set up here."""
-    from curve_py.discovery.client_settings import read_client_settings  # too slow for a --help
-    from curve_py.discovery.host_layout import Layout
+    from curve_py.client.discovery.client_settings import (
+        read_client_settings,  # too slow for a --help
+    )
+    from curve_py.client.discovery.host_layout import Layout
     from curve_py.host import reachability
     from curve_py.host.lost_addresses import address_findings
     from curve_py.host.record import HostRecord

@@ -15,7 +15,7 @@ from curve_py.cli.traits import places, sizes
 from curve_py.cli.verb import sharing
 from curve_py.client import Cluster, PolicyInfo
 from curve_py.client.policies.options import PolicyOptions, request_of
-from curve_py.durations import format_duration
+from curve_py.parsing.durations import format_duration
 
 
 @sharing(fields.settings)

@@ -7,12 +7,12 @@ from typing import Annotated, Any
 
 import typer
 
+from curve_py.base.types import POLICY_KEEP_DEFAULT
 from curve_py.cli.backup.options import EncryptOption
 from curve_py.client import PolicyInfo
-from curve_py.durations import format_duration
+from curve_py.parsing.durations import format_duration
+from curve_py.parsing.sizes import format_size
 from curve_py.rules.health.policies import trouble_text
-from curve_py.sizes import format_size
-from curve_py.types import POLICY_KEEP_DEFAULT
 
 
 def _option(flags: str, metavar: str, text: str) -> Any:

@@ -7,12 +7,12 @@ from typing import Annotated
 
 import typer
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import PoolFilter
 from curve_py.client import Cluster, VolumeProtection
-from curve_py.durations import format_duration
+from curve_py.parsing.durations import format_duration
 from curve_py.records.policies import PROTECTION_STATES
 
 

@@ -22,7 +22,7 @@ from curve_py.cli.pool.settings import (
 )
 from curve_py.cli.traits import sizes
 from curve_py.client import Cluster, PoolInfo
-from curve_py.durations import format_duration
+from curve_py.parsing.durations import format_duration
 from curve_py.rules.pool_settings import pool_settings
 
 

@@ -9,8 +9,8 @@ from curve_py.cli.output import Output
 from curve_py.cli.pool.growth_text import growth_sentence
 from curve_py.cli.pool.settings import settings_sentences
 from curve_py.client import Cluster
+from curve_py.parsing.sizes import format_size
 from curve_py.records.pools import PoolInfo
-from curve_py.sizes import format_size
 
 _COLUMNS = (
     *("name", "state", "#used", "#free", "#copysets", "#replicas", "+#chunkservers", "#volumes"),

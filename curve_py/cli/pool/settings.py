@@ -7,8 +7,8 @@ from typing import Annotated
 import typer
 
 from curve_py.client import PoolInfo
-from curve_py.durations import format_duration
-from curve_py.sizes import format_size
+from curve_py.parsing.durations import format_duration
+from curve_py.parsing.sizes import format_size
 
 DiskClassOption = Annotated[
     str | None,

@@ -12,7 +12,7 @@ from curve_py.cli.selection import find_pool
 from curve_py.cli.showing import show_record
 from curve_py.client import Cluster, PoolSpace
 from curve_py.errors import ForbiddenError, UnsupportedError
-from curve_py.sizes import format_size
+from curve_py.parsing.sizes import format_size
 
 
 def run(

@@ -12,9 +12,9 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.scrub.status import show_scrub
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.lists import split_list
-from curve_py.sizes import parse_rate
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.parsing.lists import split_list
+from curve_py.parsing.sizes import parse_rate
 
 StoreOption = Annotated[
     list[str] | None,

@@ -13,7 +13,7 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.security.changing import carry_out
 from curve_py.client import Cluster
-from curve_py.discovery.resolve import resolve
+from curve_py.client.discovery.resolve import resolve
 from curve_py.errors import ConflictError, ForbiddenError
 from curve_py.proto.access_pb2 import GetTrustRequest
 

@@ -9,9 +9,9 @@ from typing import Annotated
 
 import typer
 
-from curve_py import clock
-from curve_py.addresses import source_address
-from curve_py.chart import by_place
+from curve_py.base import clock
+from curve_py.base.chart import by_place
+from curve_py.base.command_text import command_text
 from curve_py.cli import repeat
 from curve_py.cli.options import (
     DirOption,
@@ -25,13 +25,13 @@ from curve_py.cli.share.fields import NONE, access_line, mount_lines, share_fiel
 from curve_py.cli.traits import stripe_traits, volume_traits
 from curve_py.cli.volume.size import rounding_lines, size_text
 from curve_py.client import Cluster, ShareInfo, ShareList, Shares
-from curve_py.command_text import command_text
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ConfigError, UnavailableError
-from curve_py.lists import split_list
 from curve_py.local.processes import SHARE_SERVER
 from curve_py.local.share_server import LocalShareServer
-from curve_py.sizes import parse_sector_size, parse_size
+from curve_py.parsing.addresses import source_address
+from curve_py.parsing.lists import split_list
+from curve_py.parsing.sizes import parse_sector_size, parse_size
 
 # A server that has just started, or a new leader of the metaservers, needs one heartbeat.
 _HEARTBEAT_SECONDS = 3.0

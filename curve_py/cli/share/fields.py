@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
 
+from curve_py.base.command_text import command_text
 from curve_py.client import ShareInfo
-from curve_py.command_text import command_text
-from curve_py.sizes import format_size
+from curve_py.parsing.sizes import format_size
 
 NONE = "none"  # as the value of --address or --allow
 

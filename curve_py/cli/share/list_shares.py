@@ -9,7 +9,7 @@ from curve_py.cli.output import Output
 from curve_py.cli.selection import LabelFilter, PoolFilter, selection
 from curve_py.cli.share.fields import share_fields, state_text, used_text
 from curve_py.client import Cluster
-from curve_py.sizes import format_size
+from curve_py.parsing.sizes import format_size
 
 
 def run(

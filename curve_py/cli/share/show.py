@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from curve_py.base.types import CLAIM_LABEL
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.share.fields import access_line, mount_lines, share_fields, state_text
 from curve_py.cli.tables import PROPERTIES
 from curve_py.client import Cluster, ShareDirectoryInfo, ShareInfo
-from curve_py.sizes import format_size
-from curve_py.types import CLAIM_LABEL
+from curve_py.parsing.sizes import format_size
 
 
 def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002

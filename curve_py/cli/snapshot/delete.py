@@ -12,10 +12,10 @@ from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import SnapshotsArgument
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, NotFoundError
-from curve_py.export_control.exports import Exports
-from curve_py.lists import split_list
+from curve_py.local.exports.exports import Exports
+from curve_py.parsing.lists import split_list
 from curve_py.service.premises import assuming, premise
 
 

@@ -14,7 +14,7 @@ from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import SnapshotArgument
 from curve_py.client import Cluster
 from curve_py.client.snapshots.operations import split_name
-from curve_py.sizes import format_size, parse_size
+from curve_py.parsing.sizes import format_size, parse_size
 
 
 @ended_in_order()  # a SIGTERM must not leave the snapshots attached

@@ -9,8 +9,8 @@ from typing import Annotated, Any
 import typer
 
 from curve_py.client import BackupPlan, ScheduleInfo, SnapshotInfo
-from curve_py.durations import format_duration
-from curve_py.sizes import format_size
+from curve_py.parsing.durations import format_duration
+from curve_py.parsing.sizes import format_size
 
 SnapshotArgument = Annotated[str, typer.Argument(metavar="VOLUME@NAME", show_default=False)]
 SnapshotsArgument = Annotated[

@@ -6,14 +6,14 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.command_text import command_text
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import LabelFilter, PoolFilter, selection
 from curve_py.cli.snapshot.fields import freed_text, snapshot_fields, time_text
 from curve_py.client import Cluster, SnapshotInfo
-from curve_py.command_text import command_text
+from curve_py.parsing.sizes import format_size
 from curve_py.rules.data_loss import LOST_HEALTH
-from curve_py.sizes import format_size
 
 
 def run(

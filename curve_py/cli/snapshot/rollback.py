@@ -7,9 +7,9 @@ from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import SnapshotArgument, time_text
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.client.snapshots.operations import split_name
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.export_control.exports import Exports
+from curve_py.local.exports.exports import Exports
 from curve_py.rules.data_loss import loss_problem
 from curve_py.service.premises import assuming, premise
 

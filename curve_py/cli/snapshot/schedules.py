@@ -6,12 +6,12 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.command_text import command_text
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import plan_text, schedule_fields, time_text
 from curve_py.client import Cluster
-from curve_py.command_text import command_text
-from curve_py.durations import format_duration
+from curve_py.parsing.durations import format_duration
 
 
 def run(

@@ -9,8 +9,8 @@ from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import SnapshotArgument, freed_text, snapshot_fields, time_text
 from curve_py.cli.tables import PROPERTIES
 from curve_py.client import Cluster
+from curve_py.parsing.sizes import format_size
 from curve_py.rules.data_loss import LOST_HEALTH, loss_problem
-from curve_py.sizes import format_size
 
 _DAMAGED = "a forced reconfiguration lost a part of it, so it can only be deleted"
 

@@ -11,7 +11,7 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import schedule_fields
 from curve_py.client import Cluster
-from curve_py.lists import split_list
+from curve_py.parsing.lists import split_list
 
 
 def run(

@@ -8,13 +8,13 @@ from typing import Annotated, Any
 
 import typer
 
+from curve_py.base.types import copyset_text
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.tables import PROPERTIES
 from curve_py.errors import ConfigError, NotFoundError
-from curve_py.sizes import format_size
-from curve_py.types import copyset_text
-from curve_py.user_files import expand_home
+from curve_py.parsing.sizes import format_size
+from curve_py.parsing.user_files import expand_home
 
 _BLOCK_BYTES = 65536
 

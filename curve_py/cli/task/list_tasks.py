@@ -17,10 +17,10 @@ from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import COLUMNS, transfer_row, transfer_sentence
 from curve_py.cli.task.words import format_seconds, progress_sentence, task_sentence
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import UnavailableError
+from curve_py.parsing.sizes import format_size
 from curve_py.records.replicas import TaskInfo, TaskList
-from curve_py.sizes import format_size
 
 _SHOWN_MAX = 10  # of decisions and of ended moves, for people; JSON has all
 _FOLLOW_SECONDS = 1.0

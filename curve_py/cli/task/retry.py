@@ -7,10 +7,10 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.command_text import command_text
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.command_text import command_text
 
 
 def run(

@@ -5,12 +5,12 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 
+from curve_py.base.command_text import command_text
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster, TransferInfo, VolumeInfo
-from curve_py.command_text import command_text
+from curve_py.parsing.sizes import format_size
 from curve_py.records.transfers import OnProgress
-from curve_py.sizes import format_size
 
 COLUMNS = ("#task", "kind", "of", "state", "#done", "#in all", "to or from")
 _WORDS = {"load": ("load", "from"), "move": ("move", "to"), "flatten": ("flattening", "from")}

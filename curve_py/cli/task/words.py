@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from curve_py.parsing.sizes import format_size
 from curve_py.records.replicas import RecoveryInfo, TaskInfo
-from curve_py.sizes import format_size
 
 
 def format_seconds(seconds: int | None) -> str:

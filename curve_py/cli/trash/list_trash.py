@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
+from curve_py.base.types import CLAIM_LABEL
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import LabelFilter, PoolFilter, selection
 from curve_py.cli.snapshot.fields import time_text
 from curve_py.client import Cluster
-from curve_py.sizes import format_size
-from curve_py.types import CLAIM_LABEL
+from curve_py.parsing.sizes import format_size
 
 
 def run(

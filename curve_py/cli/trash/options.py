@@ -7,10 +7,10 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.command_text import command_text
 from curve_py.cli import repeat
 from curve_py.client import Cluster
 from curve_py.client.trash.operations import TrashedVolume
-from curve_py.command_text import command_text
 from curve_py.errors import ConflictError, InvalidError, NotFoundError
 
 _NAMED_MAX = 8  # ids in one message

@@ -6,8 +6,8 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.command_text import command_text
 from curve_py.cli.snapshot.fields import time_text
-from curve_py.command_text import command_text
 
 SkipTrashOption = Annotated[
     bool, typer.Option("--skip-trash", help="Delete it for good, even if its pool has a trash.")

@@ -24,14 +24,14 @@ from curve_py.cli.options import (
 from curve_py.cli.output import Output
 from curve_py.cli.volume import encryption
 from curve_py.cli.volume.fields import device_fields
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import InvalidError
-from curve_py.export_control.exports import Exports
+from curve_py.linux.luks.passphrase import read_passphrase
 from curve_py.linux.read_ahead import parse_read_ahead
 from curve_py.local.agent import LocalAgent
+from curve_py.local.exports.exports import Exports
 from curve_py.local.node_access import attach_device
 from curve_py.local.share_server import LocalShareServer
-from curve_py.luks.passphrase import read_passphrase
 from curve_py.proto import agent_pb2 as pb
 
 

@@ -9,7 +9,7 @@ from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import device_fields
 from curve_py.client import Cluster, VolumeInfo
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ForbiddenError, NotFoundError
 from curve_py.local.agent import LocalAgent
 from curve_py.proto import agent_pb2 as pb

@@ -9,13 +9,13 @@ from operator import attrgetter
 
 import typer
 
+from curve_py.base.types import copyset_text
 from curve_py.cli.chunkserver.names import Names
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.client.volumes.checks import ReplicaDifference
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.types import copyset_text
 
 DIFFERENCES_EXIT = 3
 

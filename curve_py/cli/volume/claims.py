@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from curve_py.base.types import CLAIM_LABEL
 from curve_py.cli.output import Output
 from curve_py.client import Cluster, VolumeInfo
-from curve_py.durations import format_duration
+from curve_py.parsing.durations import format_duration
 from curve_py.proto.common_pb2 import Premise
 from curve_py.service.premises import premise
-from curve_py.types import CLAIM_LABEL
 
 
 def confirm_deletion(

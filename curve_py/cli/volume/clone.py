@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.command_text import command_text
 from curve_py.cli import origins, repeat
 from curve_py.cli.backup.options import LargerSizeOption
 from curve_py.cli.options import DirOption, JsonOption
@@ -16,7 +17,6 @@ from curve_py.cli.volume.fields import volume_fields
 from curve_py.cli.volume.left_behind import inheritance_lines
 from curve_py.cli.volume.size import rounding_lines, size_text
 from curve_py.client import Cluster, VolumeInfo
-from curve_py.command_text import command_text
 
 
 def run(

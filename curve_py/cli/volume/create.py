@@ -21,9 +21,9 @@ from curve_py.cli.traits import stripe_traits, volume_traits
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.cli.volume.size import HEADER_LINE, rounding_lines, size_text
 from curve_py.client import Cluster, VolumeInfo
-from curve_py.luks.header import HEADER_BYTES, LABEL
+from curve_py.linux.luks.header import HEADER_BYTES, LABEL
+from curve_py.parsing.sizes import parse_size
 from curve_py.rules.labels import parse_labels
-from curve_py.sizes import parse_size
 
 
 def run(

@@ -19,8 +19,8 @@ from curve_py.cli.trash.words import (
 from curve_py.cli.verb import NamesArgument, for_each
 from curve_py.cli.volume.claims import confirm_deletion
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.export_control.exports import Exports
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.local.exports.exports import Exports
 from curve_py.service.premises import assuming
 
 

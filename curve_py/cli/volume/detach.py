@@ -6,14 +6,14 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.command_text import command_text
 from curve_py.cli import repeat
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.volume import encryption
 from curve_py.client import Cluster
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.command_text import command_text
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import NotFoundError
 from curve_py.local.agent import LocalAgent
 from curve_py.proto import meta_pb2 as pb

@@ -12,13 +12,13 @@ from collections.abc import Callable
 from curve_py.client import Cluster
 from curve_py.client.agent import AgentClient
 from curve_py.client.core.calls import run
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.client.volumes.encryption import mark_encrypted
-from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CurveError, ForbiddenError
+from curve_py.linux.luks import mappings
+from curve_py.linux.luks.header import check_size
+from curve_py.linux.luks.passphrase import Passphrase
 from curve_py.local.agent import LocalAgent
-from curve_py.luks import mappings
-from curve_py.luks.header import check_size
-from curve_py.luks.passphrase import Passphrase
 from curve_py.proto import agent_pb2, meta_pb2
 
 

@@ -34,25 +34,25 @@ from curve_py.cli.options import (
 from curve_py.cli.output import Output
 from curve_py.cli.volume.guest_settings import libvirt_elements, qemu_options
 from curve_py.client import AttachMode
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import (
     CurveError,
     InvalidError,
     NotFoundError,
     UnavailableError,
 )
-from curve_py.export_control.exports import (
+from curve_py.local.exports.exports import (
     Export,
     export_fields,
     parse_nbd_address,
     parse_nvme_address,
     parse_socket_path,
 )
-from curve_py.export_control.vhost_user_exports import Started, VhostUserExports
-from curve_py.export_control.vhost_user_record import VhostUserRecord
-from curve_py.nvme import NvmeAccess, connect_command
+from curve_py.local.exports.vhost_user_exports import Started, VhostUserExports
+from curve_py.local.exports.vhost_user_record import VhostUserRecord
+from curve_py.parsing.user_files import expand_home
+from curve_py.records.nvme import NvmeAccess, connect_command
 from curve_py.records.snapshots import is_snapshot_name
-from curve_py.user_files import expand_home
 
 
 def run(

@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from dataclasses import asdict
 from typing import Any
 
+from curve_py.base.types import CLAIM_LABEL
 from curve_py.client import Cluster, QosLimits, VolumeCondition, VolumeInfo
 from curve_py.errors import ForbiddenError
+from curve_py.parsing.sizes import format_size
 from curve_py.proto import agent_pb2 as pb
 from curve_py.rules.data_loss import LOST_HEALTH
-from curve_py.sizes import format_size
-from curve_py.types import CLAIM_LABEL
 
 
 def conditions_of(cluster: Cluster, volumes: Sequence[VolumeInfo]) -> dict[int, VolumeCondition]:

@@ -6,12 +6,12 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.command_text import command_text
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import wait_for
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster
-from curve_py.command_text import command_text
 
 
 def run(

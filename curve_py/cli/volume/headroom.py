@@ -8,13 +8,13 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.types import HEADROOM_SECONDS_MAX
 from curve_py.cli.options import DirOption, JsonOption, check_one_of
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.durations import parse_duration
 from curve_py.errors import NoSpaceError, UnavailableError
-from curve_py.sizes import format_size
-from curve_py.types import HEADROOM_SECONDS_MAX
+from curve_py.parsing.durations import parse_duration
+from curve_py.parsing.sizes import format_size
 
 _MINUTES_MAX = HEADROOM_SECONDS_MAX // 60
 

@@ -18,8 +18,8 @@ from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import following, report_load
 from curve_py.cli.traits import volume_traits
 from curve_py.client import Cluster, VolumeInfo
-from curve_py.jobs.allocator import keep_buffers
-from curve_py.sources.formats import FORMAT_WORDS
+from curve_py.transfers.jobs.allocator import keep_buffers
+from curve_py.transfers.sources.formats import FORMAT_WORDS
 
 
 def run(

@@ -5,10 +5,10 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 
+from curve_py.base.command_text import command_text
 from curve_py.cli.selection import labels_text
 from curve_py.cli.volume.fields import qos_text
 from curve_py.client import Cluster, VolumeInfo
-from curve_py.command_text import command_text
 from curve_py.errors import CurveError
 from curve_py.records.snapshots import is_snapshot_name
 from curve_py.rules import inheritance

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from curve_py.base.types import CLAIM_LABEL
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import LabelFilter, PoolFilter, labels_text, selection
@@ -13,10 +14,9 @@ from curve_py.cli.volume.fields import (
     volume_fields,
 )
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.export_control.exports import Exports, export_fields
-from curve_py.sizes import format_size
-from curve_py.types import CLAIM_LABEL
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.local.exports.exports import Exports, export_fields
+from curve_py.parsing.sizes import format_size
 
 _REQUEST_LABEL = "csi.request"  # Only the CSI driver reads it.
 

@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.command_text import command_text
 from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import wait_for
@@ -13,7 +14,6 @@ from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster
 from curve_py.client.core import calls
 from curve_py.client.pool_moves import operations
-from curve_py.command_text import command_text
 from curve_py.rules import inheritance
 
 

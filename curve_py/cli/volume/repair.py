@@ -7,8 +7,8 @@ from typing import Annotated
 
 import typer
 
-from curve_py import clock
-from curve_py.chart import curve_command
+from curve_py.base import clock
+from curve_py.base.chart import curve_command
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text

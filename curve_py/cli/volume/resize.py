@@ -12,10 +12,10 @@ from curve_py.cli.volume import encryption
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.cli.volume.size import HEADER_LINE, rounding_lines, size_text
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.luks.header import HEADER_BYTES, LABEL, LABEL_VALUE
-from curve_py.luks.mappings import find_mappings
-from curve_py.sizes import grown_size, is_increment
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.linux.luks.header import HEADER_BYTES, LABEL, LABEL_VALUE
+from curve_py.linux.luks.mappings import find_mappings
+from curve_py.parsing.sizes import grown_size, is_increment
 
 _ELSEWHERE = "Repeat this command on each machine that has attached it with --key-file."
 

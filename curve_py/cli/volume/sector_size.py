@@ -6,13 +6,13 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.command_text import command_text
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster
-from curve_py.command_text import command_text
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.export_control.exports import Exports
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.local.exports.exports import Exports
 
 
 def run(

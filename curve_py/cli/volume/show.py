@@ -5,6 +5,8 @@ from __future__ import annotations
 import contextlib
 from dataclasses import asdict
 
+from curve_py.base.command_text import command_text
+from curve_py.base.types import CLAIM_LABEL
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.origins import origin_text
 from curve_py.cli.output import Output
@@ -20,13 +22,11 @@ from curve_py.cli.volume.fields import (
     volume_fields,
 )
 from curve_py.client import Cluster, VolumeUsage
-from curve_py.command_text import command_text
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ForbiddenError
-from curve_py.export_control.exports import Exports, export_fields
+from curve_py.local.exports.exports import Exports, export_fields
+from curve_py.parsing.sizes import format_size
 from curve_py.rules.data_loss import LOST_HEALTH, loss_problem
-from curve_py.sizes import format_size
-from curve_py.types import CLAIM_LABEL
 
 
 def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from curve_py.sizes import (
+from curve_py.base.types import SECTOR_BYTES
+from curve_py.parsing.sizes import (
     exact_size,
     format_size,
     is_exact_size,
@@ -10,7 +11,6 @@ from curve_py.sizes import (
     parse_sector_size,
     parse_size,
 )
-from curve_py.types import SECTOR_BYTES
 
 HEADER_LINE = "That includes 16 MiB for the LUKS2 header."
 _NOT_EXACT = "To keep such a size, upgrade the cluster and the volume's users."

@@ -10,9 +10,9 @@ from curve_py.cli import repeat
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import AttachMode
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError
-from curve_py.export_control.exports import (
+from curve_py.local.exports.exports import (
     VHOST_USER_PREFIX,
     Export,
     export_fields,
@@ -20,7 +20,7 @@ from curve_py.export_control.exports import (
     parse_nvme_address,
     parse_socket_path,
 )
-from curve_py.export_control.vhost_user_exports import VhostUserExports
+from curve_py.local.exports.vhost_user_exports import VhostUserExports
 
 
 def run(

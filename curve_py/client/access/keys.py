@@ -12,11 +12,11 @@ from curve_py.access.key import PRIVATE_KEY_BYTES, Key, Role
 from curve_py.client.access.security import prepare_for_keys
 from curve_py.client.core.calls import Blocking, Operation, Rpc
 from curve_py.errors import ExistsError, InvalidError
+from curve_py.parsing.user_files import expand_home
 from curve_py.proto import keys_pb2 as pb
 from curve_py.records.by_name import record_from
 from curve_py.records.transfers import BackupOrders, backup_orders
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
-from curve_py.user_files import expand_home
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from curve_py import clock
 from curve_py.access.credential import Credential
+from curve_py.base import clock
 from curve_py.client.core.calls import Operation, Pause, Rpc
 from curve_py.errors import ConflictError, CurveTimeoutError
 from curve_py.proto import access_pb2 as pb

@@ -17,10 +17,10 @@ from curve_py.client.agent.calls import (
     Attempts,
 )
 from curve_py.linux.read_ahead import parse_read_ahead
+from curve_py.parsing.user_files import expand_home
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto.agent_pb2_grpc import NodeAgentStub
 from curve_py.service.forks import before_connecting
-from curve_py.user_files import expand_home
 
 
 class AsyncAgentClient:

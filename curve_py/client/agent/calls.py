@@ -6,7 +6,7 @@ from pathlib import Path
 
 import grpc
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.errors import UnavailableError
 from curve_py.service.connection_options import channel_options

@@ -11,14 +11,15 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from curve_py.base.command_text import command_text
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Blocking, Calling, Operation, Rpc
 from curve_py.client.core.requests import get_volume
 from curve_py.client.repositories.operations import locate
 from curve_py.client.transfers.operations import has_ended, load
-from curve_py.command_text import command_text
-from curve_py.durations import parse_duration
 from curve_py.errors import CurveError, InvalidError
+from curve_py.parsing.durations import parse_duration
+from curve_py.parsing.sizes import parse_rate
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.proto.keys_pb2 import AdoptBackupsRequest
@@ -34,7 +35,6 @@ from curve_py.records.transfers import (
     transfer_info,
 )
 from curve_py.records.volumes import VolumeInfo
-from curve_py.sizes import parse_rate
 
 if TYPE_CHECKING:
     from curve_py.backup.named import Call

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.client.chunkservers import operations as chunkserver_operations
 from curve_py.client.chunkservers.stops import request_stop
 from curve_py.client.core.calls import Operation, Pause, Rpc
-from curve_py.durations import parse_duration
 from curve_py.errors import ConflictError, CurveTimeoutError, InvalidError
+from curve_py.parsing.durations import parse_duration
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.chunkservers import ChunkserverInfo, chunkserver_info, store_id_bytes
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from curve_py.base.types import uuid_text
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.chunkservers import UnreachableStore, store_id_bytes, unreachable_stores
-from curve_py.types import uuid_text
 
 
 @dataclass(frozen=True, slots=True)

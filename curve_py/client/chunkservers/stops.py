@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Set
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.client.core.calls import Operation, Pause, Rpc
 from curve_py.client.status.health import ask_nodes
 from curve_py.errors import ConflictError

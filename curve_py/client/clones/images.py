@@ -10,10 +10,10 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from curve_py.access.credential import Credential
+from curve_py.base.command_text import command_text
 from curve_py.client.core.calls import Blocking, Operation
 from curve_py.client.core.requests import get_volume
 from curve_py.client.transfers.operations import load
-from curve_py.command_text import command_text
 from curve_py.errors import ExistsError, ForbiddenError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
@@ -21,7 +21,7 @@ from curve_py.records.transfers import OnProgress, transfer_info
 from curve_py.records.volumes import VolumeInfo
 
 if TYPE_CHECKING:
-    from curve_py.sources.images import Image
+    from curve_py.transfers.sources.images import Image
 
 
 def import_image(
@@ -41,7 +41,7 @@ def import_image(
             progress(transfer_info(pb.Transfer(kind="load", name=name, **fields)))
 
     def prepare() -> Image:
-        from curve_py.sources.images import Following, prepare_image
+        from curve_py.transfers.sources.images import Following, prepare_image
 
         following = Following(
             lambda done, total: report(state="running", done_bytes=done, size_bytes=total),

@@ -12,14 +12,14 @@ from curve_py.client.core.connection import Connection, VolumeOpener
 from curve_py.client.core.full_pool import pool_number
 from curve_py.client.transfers.api import Transfers
 from curve_py.errors import CurveError
-from curve_py.jobs.loader import STEPS_MAX, Base, LoadJob
-from curve_py.jobs.runner import JobRunner
-from curve_py.jobs.stalls import Turns
 from curve_py.proto import meta_pb2
 from curve_py.proto.transfer_pb2 import TransferAssignment
 from curve_py.records.transfers import OnProgress
 from curve_py.records.volumes import VolumeInfo
-from curve_py.sources.source import Source
+from curve_py.transfers.jobs.loader import STEPS_MAX, Base, LoadJob
+from curve_py.transfers.jobs.runner import JobRunner
+from curve_py.transfers.jobs.stalls import Turns
+from curve_py.transfers.sources.source import Source
 
 _CLEAN_UP_SECONDS = 5.0
 

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Operation, Pause, Rpc
 from curve_py.client.transfers import operations as transfer_operations
-from curve_py.command_text import command_text
 from curve_py.errors import CorruptError, CurveTimeoutError, ErrorKind, InvalidError, NoSpaceError
+from curve_py.parsing.sizes import parse_sector_size, parse_volume_size, refuse_increment
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.records.volumes import VolumeInfo, volume_info
 from curve_py.rules.health.space import is_used_up, refuses
-from curve_py.sizes import parse_sector_size, parse_volume_size, refuse_increment
 
 _CHECK_SECONDS = 5.0
 _SPACE_WAIT_SECONDS = 30.0  # as long as a write waits for freed blocks (R8)

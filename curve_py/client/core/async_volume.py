@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Self
 
-from curve_py import supervisor
+from curve_py.base import supervisor
 from curve_py.client.core import full_pool
 from curve_py.client.core.attachment import Attached, detach, fetch_map, resize, try_to_detach
 from curve_py.client.core.calls import Operation, noted_on, run_async

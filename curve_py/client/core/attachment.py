@@ -13,9 +13,10 @@ import socket
 import sys
 from dataclasses import dataclass, field
 
+from curve_py.base.command_text import command_text
+from curve_py.base.types import CLOCK_SKEW_MS, SECTOR_BYTES, new_uuid
 from curve_py.client.core.calls import Operation, Rpc, run
-from curve_py.command_text import command_text
-from curve_py.discovery.place import own_place
+from curve_py.client.discovery.place import own_place
 from curve_py.errors import (
     ConflictError,
     CurveError,
@@ -28,12 +29,8 @@ from curve_py.errors import (
 )
 from curve_py.linux.process_age import is_running_since
 from curve_py.proto import meta_pb2 as pb
-from curve_py.qos import AttachmentQos
-from curve_py.records.volumes import MODE_TO_PROTO, AttachMode, qos_limits
-from curve_py.rules.holders import is_same_program, pid_of
-from curve_py.service.meta_client import MetaClient
-from curve_py.types import CLOCK_SKEW_MS, SECTOR_BYTES, new_uuid
-from curve_py.volume_map import (
+from curve_py.records.qos import AttachmentQos
+from curve_py.records.volume_map import (
     Ticket,
     as_exclusive,
     as_moving,
@@ -41,6 +38,9 @@ from curve_py.volume_map import (
     with_qos,
     with_ticket,
 )
+from curve_py.records.volumes import MODE_TO_PROTO, AttachMode, qos_limits
+from curve_py.rules.holders import is_same_program, pid_of
+from curve_py.service.meta_client import MetaClient
 
 FENCE_SECONDS = 60.0  # for calls that are answered once every copyset has applied a fence (R12)
 ATTACH_SECONDS = FENCE_SECONDS

@@ -16,7 +16,7 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple, TypeVar
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import CurveError, UnavailableError
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS, AsyncMetaClient, MetaClient
 

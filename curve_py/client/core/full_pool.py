@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import logging
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.client.core.attachment import Attached
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.errors import CurveError, NoSpaceError, pool_full_error
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.volume_map import decode
 from curve_py.rules.health.space import is_full
-from curve_py.volume_map import decode
 
 _log = logging.getLogger(__name__)
 _ASK_SECONDS = 2.0

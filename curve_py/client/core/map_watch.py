@@ -19,9 +19,9 @@ import logging
 import threading
 from collections.abc import Callable, Iterator, Sequence
 
-from curve_py import clock, supervisor
 from curve_py.access.credential import Credential
-from curve_py.backoff import Backoff
+from curve_py.base import clock, supervisor
+from curve_py.base.backoff import Backoff
 from curve_py.client.core.attachment import Attached, native_map
 from curve_py.errors import (
     CurveError,
@@ -31,8 +31,8 @@ from curve_py.errors import (
     UnauthenticatedError,
 )
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.volume_map import is_moving
 from curve_py.service.meta_client import AsyncMetaClient, MetaClient
-from curve_py.volume_map import is_moving
 
 _log = logging.getLogger(__name__)
 _RETRY_SECONDS = 0.2

@@ -8,7 +8,7 @@ import weakref
 from typing import Any, Protocol, TypedDict
 
 from curve_py.errors import ConfigError, CurveError
-from curve_py.nvme import NvmeSubsystem
+from curve_py.records.nvme import NvmeSubsystem
 
 READ, WRITE, DISCARD, WRITE_ZEROES, FLUSH, BLOCK_STATUS, CHUNK_STATUS = range(7)
 

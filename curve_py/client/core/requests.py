@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from curve_py.base.command_text import command_text
+from curve_py.base.types import CHUNK_BYTES
 from curve_py.client.core.calls import Operation, Rpc
-from curve_py.command_text import command_text
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.volumes import VolumeInfo, volume_info
-from curve_py.types import CHUNK_BYTES
 
 
 def check_positive(what: str, number: int) -> None:

@@ -13,8 +13,8 @@ import threading
 import weakref
 from collections.abc import Callable, Sequence
 
-from curve_py import clock, supervisor
 from curve_py.access.credential import Credential
+from curve_py.base import clock, supervisor
 from curve_py.client.core.native import VolumeNode
 from curve_py.errors import ClosedError, CurveError
 from curve_py.proto import meta_pb2 as pb

@@ -16,6 +16,7 @@ import threading
 from collections.abc import Callable
 from typing import Self
 
+from curve_py.base.types import CHUNK_BYTES
 from curve_py.client.core import full_pool
 from curve_py.client.core.attachment import Attached
 from curve_py.client.core.calls import noted_on, run
@@ -35,7 +36,6 @@ from curve_py.errors import ClosedError, InvalidError, NoSpaceError, pool_full_e
 from curve_py.records.volumes import AttachMode
 from curve_py.service.forks import check_not_forked
 from curve_py.service.meta_client import MetaClient
-from curve_py.types import CHUNK_BYTES
 
 
 class Volume(VolumeBase):

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import io
 
+from curve_py.base.types import SECTOR_BYTES
 from curve_py.client.core.attachment import Attached
 from curve_py.client.core.native import FLUSH, VolumeNode
 from curve_py.errors import ClosedError, CurveError, FencedError, InvalidError, NotFoundError
+from curve_py.parsing.sizes import round_to_sectors
 from curve_py.records.volumes import AttachMode
-from curve_py.sizes import round_to_sectors
-from curve_py.types import SECTOR_BYTES
 
 
 class VolumeBase:

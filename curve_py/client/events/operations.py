@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from curve_py.base.types import EVENTS_PAGE_MAX
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.errors import InvalidError
 from curve_py.proto import event_pb2 as pb
 from curve_py.records.by_name import record_from
-from curve_py.types import EVENTS_PAGE_MAX
 
 
 @dataclass(frozen=True, slots=True)

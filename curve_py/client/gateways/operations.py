@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Operation, Rpc
-from curve_py.command_text import command_text
 from curve_py.errors import CurveTimeoutError, InvalidError
-from curve_py.lists import split_list
-from curve_py.nvme import NvmeHost
+from curve_py.parsing.lists import split_list
 from curve_py.proto import gateway_pb2 as pb
 from curve_py.records.gateways import ExportInfo, GatewayList, export_info, gateway_info
+from curve_py.records.nvme import NvmeHost
 from curve_py.records.snapshots import is_snapshot_name
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
 

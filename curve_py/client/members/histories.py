@@ -6,10 +6,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 
+from curve_py.base.types import uuid_text
 from curve_py.client.core.calls import AskEach, Operation
 from curve_py.errors import ConflictError, CurveError, NotFoundError
 from curve_py.proto import membership_pb2 as pb
-from curve_py.types import uuid_text
 
 _ID_PREFIX_MIN = 4
 

@@ -8,13 +8,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
 
-from curve_py import clock
-from curve_py.addresses import numeric_address, parse_address
+from curve_py.base import clock
+from curve_py.base.types import new_uuid, uuid_bytes, uuid_text
 from curve_py.client.core.calls import AskEach, Blocking, Operation, Pause, Rpc
 from curve_py.errors import CurveTimeoutError, InvalidError, NotFoundError
+from curve_py.parsing.addresses import numeric_address, parse_address
 from curve_py.proto import membership_pb2 as pb
 from curve_py.proto.meta_pb2 import GetNodeStatusRequest, NodeStatus
-from curve_py.types import new_uuid, uuid_bytes, uuid_text
 
 WAIT_SECONDS = 120.0
 _POLL_SECONDS = 0.2

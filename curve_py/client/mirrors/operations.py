@@ -11,14 +11,14 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
+from curve_py.base.types import EVERY_SECONDS_MIN, MIRROR_CATCH_UP_SECONDS_MAX
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Blocking, Operation, Pause, Rpc
 from curve_py.client.core.requests import get_volume
 from curve_py.client.repositories.operations import locate
 from curve_py.client.transfers.operations import PATIENCE_SECONDS
-from curve_py.command_text import command_text
-from curve_py.durations import parse_duration
 from curve_py.errors import (
     ConflictError,
     CurveError,
@@ -27,10 +27,10 @@ from curve_py.errors import (
     NotFoundError,
     error_of_kind,
 )
+from curve_py.parsing.durations import parse_duration
+from curve_py.parsing.sizes import parse_rate
 from curve_py.proto import mirror_pb2 as pb
 from curve_py.records.mirrors import MirrorClones, MirrorInfo, OnMirror, mirror_info
-from curve_py.sizes import parse_rate
-from curve_py.types import EVERY_SECONDS_MIN, MIRROR_CATCH_UP_SECONDS_MAX
 
 DRILL_SUFFIX = "-drill"
 _POLL_SECONDS_MIN, _POLL_SECONDS_MAX = 0.02, 0.5
@@ -99,7 +99,7 @@ def _setup_request(
 
     def build() -> pb.CreateMirrorRequest:
         from curve_py.backup.keys import read_key
-        from curve_py.mirror import requests
+        from curve_py.transfers.mirror import requests
 
         make = requests.enable_request if verb == "enable" else requests.follow_request
         key, exists = requests.key_for(url, read_key(key_file), known), bool(known.name)
@@ -163,7 +163,7 @@ def follow(
 def offered(url: str) -> Operation[list[str]]:
     def read() -> list[str]:
         from curve_py.backup.repository import Repository
-        from curve_py.mirror.store import mirror_names
+        from curve_py.transfers.mirror.store import mirror_names
 
         return mirror_names(Repository(url))
 

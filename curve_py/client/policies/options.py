@@ -7,13 +7,13 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TypedDict
 
-from curve_py.durations import parse_duration
 from curve_py.errors import InvalidError
-from curve_py.lists import split_list
+from curve_py.parsing.durations import parse_duration
+from curve_py.parsing.lists import split_list
+from curve_py.parsing.sizes import parse_rate
 from curve_py.proto import policy_pb2 as pb
 from curve_py.rules.cron import check_days
 from curve_py.rules.labels import parse_conditions
-from curve_py.sizes import parse_rate
 
 _TIME = re.compile(r"([0-9]{1,2})(?:[:.h]([0-5][0-9])(?::00)?)?\s*(am|pm)?")
 

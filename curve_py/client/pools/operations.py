@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from curve_py.base.types import uuid_text
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.client.core.requests import check_positive
 from curve_py.errors import InvalidError, NotFoundError
@@ -13,7 +14,6 @@ from curve_py.records.by_name import record_from
 from curve_py.records.pools import PoolInfo
 from curve_py.rules.health.placement import placement_warning
 from curve_py.rules.selection import Selection
-from curve_py.types import uuid_text
 
 _OPTIONAL: Final = ("provisionable_bytes", "used_bytes", "free_bytes", "disk_free_bytes")
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from curve_py.base.types import SPACE_PARTS_MAX
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.client.core.requests import check_positive
 from curve_py.proto import space_pb2 as pb
 from curve_py.records.by_name import record_from
 from curve_py.records.space import PoolSpace, SpacePart
-from curve_py.types import SPACE_PARTS_MAX
 
 
 def pool_space(name: str, limit: int | None, skip: int = 0) -> Operation[PoolSpace]:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
+from curve_py.base.command_text import command_text
 from curve_py.client.core.calls import Operation, Rpc
-from curve_py.command_text import command_text
 from curve_py.errors import ConflictError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.chunkservers import store_id_bytes

@@ -189,7 +189,7 @@ def _known(call: Call, request: pb.PutRepositoryRequest) -> pb.NamedRepository:
 def _check_moved(known: pb.NamedRepository, request: pb.PutRepositoryRequest) -> None:
     """Loads and mirrors go on at the new address, so it must have what they read."""
     from curve_py.backup.repository import Repository, check_complete
-    from curve_py.mirror.store import mirror_names
+    from curve_py.transfers.mirror.store import mirror_names
 
     if not (known.needed_backups or known.needed_mirrors):
         return

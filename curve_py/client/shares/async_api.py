@@ -6,11 +6,11 @@ from __future__ import annotations
 import builtins
 from collections.abc import Sequence
 
+from curve_py.base.types import CHUNK_BYTES
 from curve_py.client.core.calls import run_async
 from curve_py.client.shares import operations
 from curve_py.records.shares import ShareInfo, ShareList
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.types import CHUNK_BYTES
 
 
 class AsyncShares:

@@ -9,18 +9,18 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Operation, Pause, Rpc
 from curve_py.client.core.requests import check_stripes
-from curve_py.command_text import command_text
 from curve_py.errors import CurveTimeoutError
-from curve_py.lists import split_list
+from curve_py.parsing.lists import split_list
+from curve_py.parsing.sizes import grown_size, parse_sector_size
 from curve_py.proto import meta_pb2
 from curve_py.proto import share_pb2 as pb
 from curve_py.records.shares import ShareInfo, ShareList, share_info, share_server_info
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
-from curve_py.sizes import grown_size, parse_sector_size
 
 WAIT_SECONDS = 60.0
 _POLL_SECONDS = 0.1

@@ -10,12 +10,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from curve_py.base.types import SECTOR_BYTES
 from curve_py.client.core.calls import Operation
 from curve_py.client.snapshots import operations as snapshot_operations
 from curve_py.errors import InvalidError, NotFoundError
+from curve_py.parsing.sizes import round_to_sectors
 from curve_py.records.snapshots import SnapshotInfo
-from curve_py.sizes import round_to_sectors
-from curve_py.types import SECTOR_BYTES
 
 Range = tuple[int, int]  # offset and length, in bytes
 WINDOW_BYTES = 16 * 1024**3  # enough chunks to keep the connections busy, in a bitmap of 512 KiB

@@ -8,13 +8,13 @@ from curve_py.client.backups.operations import KeyFile, check_encryption, metada
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.client.core.requests import get_volume
-from curve_py.durations import parse_duration
 from curve_py.errors import InvalidError
-from curve_py.lists import split_list
+from curve_py.parsing.durations import parse_duration
+from curve_py.parsing.lists import split_list
+from curve_py.parsing.sizes import parse_rate
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.records.snapshots import ScheduleInfo, SnapshotInfo, snapshot_info
 from curve_py.records.volumes import VolumeInfo, volume_info
-from curve_py.sizes import parse_rate
 
 
 def split_name(name: str) -> tuple[str, str]:

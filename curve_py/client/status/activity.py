@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, fields
 
+from curve_py.base.types import ACTIVITY_VOLUMES_MAX, uuid_text
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.errors import InvalidError
 from curve_py.proto import activity_pb2 as pb
-from curve_py.types import ACTIVITY_VOLUMES_MAX, uuid_text
 
 
 @dataclass(frozen=True, slots=True)

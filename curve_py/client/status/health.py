@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from curve_py.access.key import Role
 from curve_py.access.remedies import referral
-from curve_py.chart import own_release
+from curve_py.base.chart import own_release
 from curve_py.client.access import security as security_operations
 from curve_py.client.access.keys import own_key
 from curve_py.client.core.calls import AskEach, Operation, Pause, Result, Rpc

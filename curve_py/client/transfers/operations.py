@@ -5,10 +5,11 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
+from curve_py.base.types import SMALL_SECTOR_BYTES
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Blocking, Operation, Pause, Rpc
-from curve_py.command_text import command_text
 from curve_py.errors import (
     ConflictError,
     CurveError,
@@ -17,11 +18,7 @@ from curve_py.errors import (
     NoSpaceError,
     error_of_kind,
 )
-from curve_py.proto import meta_pb2
-from curve_py.proto import transfer_pb2 as pb
-from curve_py.records.transfers import OnProgress, TransferInfo, transfer_info
-from curve_py.records.volumes import VolumeInfo, volume_info
-from curve_py.sizes import (
+from curve_py.parsing.sizes import (
     is_exact_size,
     parse_device_sector,
     parse_rate,
@@ -29,7 +26,10 @@ from curve_py.sizes import (
     parse_volume_size,
     refuse_increment,
 )
-from curve_py.types import SMALL_SECTOR_BYTES
+from curve_py.proto import meta_pb2
+from curve_py.proto import transfer_pb2 as pb
+from curve_py.records.transfers import OnProgress, TransferInfo, transfer_info
+from curve_py.records.volumes import VolumeInfo, volume_info
 
 PATIENCE_SECONDS = 60.0
 _START_SECONDS = 10.0

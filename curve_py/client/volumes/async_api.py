@@ -7,13 +7,13 @@ from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from curve_py.base.types import CHUNK_BYTES
 from curve_py.client.core.async_connection import AsyncVolumeOpener
 from curve_py.client.core.calls import run_async
 from curve_py.client.core.requests import get_volume
 from curve_py.client.volumes import operations
 from curve_py.client.volumes.conditions import VolumeCondition, get_conditions
 from curve_py.records.volumes import VolumeInfo, VolumeUsage
-from curve_py.types import CHUNK_BYTES
 
 if TYPE_CHECKING:
     from curve_py.client.volumes.checks import CopysetCheck

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from curve_py.base.types import uuid_text
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.errors import UnavailableError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.by_name import record_from
-from curve_py.types import uuid_text
 
 _LOOK_SECONDS = 2.0
 _STATES_DOWN = frozenset(

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from curve_py.base.types import CONDITION_VOLUMES_MAX
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.by_name import record_from
-from curve_py.types import CONDITION_VOLUMES_MAX
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import contextlib
 
+from curve_py.base.types import ENCRYPTED_LABEL
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.errors import ForbiddenError, InvalidError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.types import ENCRYPTED_LABEL
 
 
 def mark_encrypted(volume: pb.Volume) -> Operation[None]:

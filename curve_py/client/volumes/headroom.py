@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from curve_py.base.types import HEADROOM_SECONDS_MAX
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.chunkservers import UnreachableStore, unreachable_stores
-from curve_py.types import HEADROOM_SECONDS_MAX
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,11 +11,7 @@ from curve_py.client.core.requests import (
     get_volume,
 )
 from curve_py.errors import InvalidError
-from curve_py.proto import meta_pb2 as pb
-from curve_py.proto.qos_pb2 import SetVolumeQosRequest
-from curve_py.qos import check_limits
-from curve_py.records.volumes import VolumeInfo, VolumeUsage, volume_info, volume_usage
-from curve_py.sizes import (
+from curve_py.parsing.sizes import (
     grown_size,
     is_increment,
     parse_device_sector,
@@ -24,6 +20,10 @@ from curve_py.sizes import (
     parse_volume_size,
     refuse_increment,
 )
+from curve_py.proto import meta_pb2 as pb
+from curve_py.proto.qos_pb2 import SetVolumeQosRequest
+from curve_py.records.qos import check_limits
+from curve_py.records.volumes import VolumeInfo, VolumeUsage, volume_info, volume_usage
 
 
 def create_volume(
@@ -38,7 +38,7 @@ def create_volume(
 ) -> Operation[VolumeInfo]:
     check_stripes(stripe_unit_bytes, stripe_count)
     if encrypted:
-        from curve_py.luks.header import HEADER_BYTES, LABEL, LABEL_VALUE
+        from curve_py.linux.luks.header import HEADER_BYTES, LABEL, LABEL_VALUE
 
         size, labels = (
             parse_volume_size(size) + HEADER_BYTES,

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from curve_py.base.command_text import command_text
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.client.core.requests import get_volume, not_published
-from curve_py.command_text import command_text
 from curve_py.errors import NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.volumes import MODE_TO_PROTO, AttachMode, VolumeInfo, attach_mode, volume_info

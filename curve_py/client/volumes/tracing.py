@@ -11,12 +11,12 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from curve_py.base.types import TRACE_MS_MAX, uuid_text
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.errors import InvalidError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.chunkservers import UnreachableStore, unreachable_stores
-from curve_py.types import TRACE_MS_MAX, uuid_text
 
 STAGES = ("client", "network", "queue", "log", "follower", "commit", "answer", "total")
 

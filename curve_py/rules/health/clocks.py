@@ -11,11 +11,11 @@ from collections.abc import Iterator
 from statistics import median_low
 from typing import NamedTuple
 
+from curve_py.base.types import CLOCK_WINDOW_MS, uuid_text
 from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import Advice, do, investigate, otherwise, wait
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import some, store_id
-from curve_py.types import CLOCK_WINDOW_MS, uuid_text
 
 
 class Clocks(NamedTuple):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from curve_py.base.types import copyset_text
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.health_pb2 import RecoveryNeed
 from curve_py.rules.health.findings import ABSENT, Draft, finding
@@ -22,7 +23,6 @@ from curve_py.rules.health.space import more_capacity, short_of_space
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import copysets_of, some, store_id
 from curve_py.rules.space import domain_at
-from curve_py.types import copyset_text
 
 _STALLED_SECONDS = 300
 

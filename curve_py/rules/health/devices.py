@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from curve_py.proto.health_pb2 import DeviceTrouble
 from curve_py.proto.meta_pb2 import ClusterStatus
 from curve_py.rules.health.findings import Draft, finding

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from curve_py.features import NEWEST_LOG, PURPOSES, feature_names
+from curve_py.base.features import NEWEST_LOG, PURPOSES, feature_names
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import if_decided, run

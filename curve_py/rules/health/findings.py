@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from itertools import groupby, islice
 
+from curve_py.base.types import CLOCK_SKEW_MS
 from curve_py.rules.health.remedies import Advice, Remedy
-from curve_py.types import CLOCK_SKEW_MS
 
 NEARLY_FULL_PERCENT = 85
 AUTHORITY_WARNING_DAYS = 30

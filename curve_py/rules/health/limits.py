@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from curve_py.base.types import CLONES_END_AT
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import do, if_decided, investigate, run
-from curve_py.types import CLONES_END_AT
 
 _DELETE_SNAPSHOTS = "delete those that are not needed (`curve snapshot list`)"
 # By kind: the subject's noun, what is counted, and what makes room.

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from curve_py.chart import RECOVERING
-from curve_py.command_text import command_text
+from curve_py.base.chart import RECOVERING
+from curve_py.base.command_text import command_text
+from curve_py.base.types import uuid_text
 from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import ABSENT, REVERT_NOTICE_HOURS, Draft, finding
@@ -25,7 +26,6 @@ from curve_py.rules.health.remedies import (
 )
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import about, copysets_of, counted, short_id, store_id
-from curve_py.types import uuid_text
 
 _REVERTED = "came back in an earlier state, as from an old disk snapshot"
 _WENT_ON = (

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from curve_py.parsing.sizes import format_size
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import Draft
 from curve_py.rules.health.remedies import Action, do, investigate, otherwise, placed, step
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import about, counted, store_id
 from curve_py.rules.memory_budget import MemoryBudget, tightest_budgets
-from curve_py.sizes import format_size
 
 
 def memory_findings(survey: Survey) -> Iterator[Draft]:

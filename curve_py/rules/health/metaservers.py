@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from curve_py.chart import RECOVERING
+from curve_py.base.chart import RECOVERING
+from curve_py.base.types import uuid_text
 from curve_py.errors import CurveError, CurveTimeoutError, UnavailableError
+from curve_py.parsing.sizes import format_size
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.health_pb2 import Crowding, FileSystemSpace
 from curve_py.rules.health.findings import Draft, finding
@@ -25,8 +27,6 @@ from curve_py.rules.health.remedies import (
 )
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import host_of, in_its_log, in_their_logs, some
-from curve_py.sizes import format_size
-from curve_py.types import uuid_text
 
 _FREE_BYTES_MIN = 512 << 20
 SILENT = (UnavailableError, CurveTimeoutError)

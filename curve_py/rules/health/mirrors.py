@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from curve_py.command_text import command_text
-from curve_py.durations import format_duration
+from curve_py.base.command_text import command_text
+from curve_py.parsing.durations import format_duration
 from curve_py.proto.mirror_pb2 import Mirror, MirrorGap
 from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import Advice, do, if_decided, investigate, run

@@ -13,8 +13,8 @@ from dataclasses import dataclass, field, replace
 from itertools import starmap
 from string import Template
 
-from curve_py.chart import RECOVERING, Chart, chart_of
-from curve_py.command_text import command_text
+from curve_py.base.chart import RECOVERING, Chart, chart_of
+from curve_py.base.command_text import command_text
 from curve_py.errors import CurveError
 from curve_py.proto import health_pb2, meta_pb2
 from curve_py.rules.health.causes import with_causes

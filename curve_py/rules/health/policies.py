@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from curve_py.proto import policy_pb2 as pb
 from curve_py.records.policies import PolicyTrouble, policy_trouble
 from curve_py.rules.health.findings import Draft, finding

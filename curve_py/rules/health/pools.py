@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
+from curve_py.parsing.sizes import format_size
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Draft, finding
 from curve_py.rules.health.placement import disk_shared, placement_cause, placement_remedy
@@ -21,7 +22,6 @@ from curve_py.rules.health.remedies import (
 )
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import counted
-from curve_py.sizes import format_size
 
 
 def pool_findings(survey: Survey) -> Iterator[Draft]:

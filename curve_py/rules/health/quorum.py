@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from curve_py.chart import RECOVERING
+from curve_py.base.chart import RECOVERING
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import Advice, do, investigate, placed, run

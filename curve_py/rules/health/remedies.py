@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from itertools import groupby
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from curve_py.proto.health_pb2 import ServerPod
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from curve_py.durations import format_duration
+from curve_py.parsing.durations import format_duration
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import Draft
 from curve_py.rules.health.remedies import do, investigate, otherwise, placed, run, wait

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from curve_py.durations import duration_words
+from curve_py.parsing.durations import duration_words
 from curve_py.records.security import SecurityStatus
 from curve_py.rules.health.findings import AUTHORITY_WARNING_DAYS, Draft, finding
 from curve_py.rules.health.remedies import do, if_decided, investigate, placed, run

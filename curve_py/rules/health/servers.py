@@ -10,9 +10,10 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from curve_py.chart import RECOVERING
-from curve_py.command_text import command_text
-from curve_py.disk_faults import describe_fault
+from curve_py.base.chart import RECOVERING
+from curve_py.base.command_text import command_text
+from curve_py.base.disk_faults import describe_fault
+from curve_py.base.types import uuid_text
 from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.common_pb2 import DiskFault
@@ -44,7 +45,6 @@ from curve_py.rules.health.wording import (
     some,
     store_id,
 )
-from curve_py.types import uuid_text
 
 _SILENCES = {
     pb.CHUNKSERVER_STATE_DOWN: ("chunkserver_down", "is down"),

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 
-from curve_py.chart import RECOVERING
-from curve_py.command_text import command_text
+from curve_py.base.chart import RECOVERING
+from curve_py.base.command_text import command_text
+from curve_py.base.types import CRASH_LOOP_SECONDS, uuid_text
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.health_pb2 import CrashLoop, SilentExporter
 from curve_py.rules.health.findings import Draft, finding
@@ -23,7 +24,6 @@ from curve_py.rules.health.remedies import (
 )
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import some
-from curve_py.types import CRASH_LOOP_SECONDS, uuid_text
 
 
 def service_findings(survey: Survey) -> Iterator[Draft]:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from curve_py.records.shares import ShareInfo, ShareList, ShareUsage
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Draft, finding
 from curve_py.rules.health.remedies import do, if_decided, investigate, placed, run

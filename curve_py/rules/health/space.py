@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from curve_py.parsing.sizes import format_size
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Draft, finding
 from curve_py.rules.health.losses import giving_up
@@ -24,7 +25,6 @@ from curve_py.rules.health.remedies import (
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import about, called, copysets_of, disk_growth, some, store_id
 from curve_py.rules.space import free_bytes, refuses_writes
-from curve_py.sizes import format_size
 
 _EMPTY_PERCENT = 10
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from curve_py.base.types import copyset_text, uuid_text
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import ABSENT, HUNG_REQUEST_SECONDS, Draft, finding
 from curve_py.rules.health.remedies import (
@@ -19,7 +20,6 @@ from curve_py.rules.health.remedies import (
 from curve_py.rules.health.space import is_used_up, refuses, short_of_space
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import called, disk_replacement, store_id
-from curve_py.types import copyset_text, uuid_text
 
 _RETURNS = wait("up to ten minutes for its leadership to return")
 _LINKS = (pb.STALL_SUSPECT_LINK, pb.STALL_SUSPECT_OWN_LINK)

@@ -6,14 +6,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import uuid_text
 from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.health_pb2 import ServerPod
 from curve_py.records.gateways import GatewayList
 from curve_py.records.security import SecurityStatus
 from curve_py.records.shares import ShareList
-from curve_py.types import uuid_text
 
 
 @dataclass(frozen=True)

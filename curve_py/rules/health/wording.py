@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
+from curve_py.base.types import uuid_text
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import Draft, finding
 from curve_py.rules.health.remedies import Advice, RemedyStep, investigate, placed, run
-from curve_py.types import uuid_text
 
 OWN_MACHINE = {"127.0.0.1", "::1", "localhost"}
 NEW_STORE = (  # on Kubernetes, where nobody can stop a server to work on its files

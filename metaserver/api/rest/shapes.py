@@ -14,7 +14,7 @@ from typing import Annotated, Any, TypeVar
 from fastapi import Path, Query
 from pydantic import BaseModel, ConfigDict, Field
 
-from curve_py.types import NAME_CHARACTERS_MAX
+from curve_py.base.types import NAME_CHARACTERS_MAX
 
 Item = TypeVar("Item")
 

@@ -14,8 +14,8 @@ from typing import Any, Union, get_args, get_origin
 from fastapi import Request, params
 from fastapi.dependencies.utils import get_flat_params
 
-from curve_py.arguments import unique_keys
 from curve_py.errors import InvalidError
+from curve_py.parsing.arguments import unique_keys
 
 
 async def refuse_unread(request: Request) -> None:

@@ -12,8 +12,8 @@ from starlette.exceptions import HTTPException
 from starlette.responses import JSONResponse
 from starlette.types import ASGIApp
 
+from curve_py.base.version import VERSION
 from curve_py.errors import CurveError
-from curve_py.version import VERSION
 from metaserver.api.rest.backend import Backend
 from metaserver.api.rest.errors import Failure, handle_error
 from metaserver.api.rest.routers import CHECKS

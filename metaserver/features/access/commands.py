@@ -10,8 +10,8 @@ import re
 from dataclasses import dataclass, replace
 
 from curve_py.access.key import Role
-from curve_py.command_text import command_text
-from curve_py.types import NODE_CHARACTERS_MAX
+from curve_py.base.command_text import command_text
+from curve_py.base.types import NODE_CHARACTERS_MAX
 from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, joined

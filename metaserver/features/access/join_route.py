@@ -18,12 +18,12 @@ from starlette.responses import PlainTextResponse, Response
 
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Keyring
+from curve_py.base.types import uuid_text
 from curve_py.errors import CurveError, ForbiddenError, UnauthenticatedError
 from curve_py.proto.join_pb2 import AdmitNodeRequest, AdmittedNode
 from curve_py.service.auth import Gatekeeper
 from curve_py.service.callers import Caller, acting_for
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.types import uuid_text
 
 if TYPE_CHECKING:  # its libraries would slow every start
     from curve_py.service.joining import Credentials, NodeGrant, VerifiedRequest

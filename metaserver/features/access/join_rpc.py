@@ -10,13 +10,13 @@ import hashlib
 from dataclasses import dataclass
 from typing import Any
 
-from curve_py import clock
 from curve_py.access.host_keys import host_key_name, host_key_subject
 from curve_py.access.key import Role
 from curve_py.access.token_names import BY_KEYRING, by_key, token_name
-from curve_py.command_text import command_text
-from curve_py.durations import format_duration
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
 from curve_py.errors import ExistsError, InvalidError, UnavailableError
+from curve_py.parsing.durations import format_duration
 from curve_py.proto import join_pb2 as pb
 from curve_py.proto.keys_pb2 import CreateKeyRequest
 from curve_py.service.callers import caller

@@ -9,10 +9,10 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterator
 
-from curve_py import clock
 from curve_py.access import token_names
 from curve_py.access.token_names import BY_INIT, BY_KEYRING, BY_RESTORE, maker_of, token_name
-from curve_py.chart import by_place
+from curve_py.base import clock
+from curve_py.base.chart import by_place
 from curve_py.errors import NotFoundError, UnauthenticatedError
 from curve_py.proto.keys_pb2 import KeyInfo
 from metaserver.api.rpc import Calls

@@ -14,12 +14,12 @@ from typing import Any
 
 from curve_py.access.key import Role
 from curve_py.access.pod_keys import NODE_PREFIX, pod_key_name
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
+from curve_py.base.types import PROTOCOL_VERSION, new_uuid
 from curve_py.errors import ConfigError, ForbiddenError, InvalidError
 from curve_py.proto.keys_pb2 import CreateKeyRequest, KeyInfo
 from curve_py.proto.login_pb2 import LogInRequest
 from curve_py.service.callers import caller
-from curve_py.types import PROTOCOL_VERSION, new_uuid
 from metaserver.api.rpc import SERVERS, rpc
 from metaserver.features.access.rpc import KeyCalls
 from metaserver.service.replicator import Replicator

@@ -11,10 +11,10 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
 
-from curve_py import clock
 from curve_py.access.key import Role
+from curve_py.base import clock
+from curve_py.base.types import new_uuid
 from curve_py.errors import CurveTimeoutError
-from curve_py.types import new_uuid
 from metaserver.domain.key_scope import has_lost_pool
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState

@@ -12,16 +12,16 @@ from dataclasses import dataclass, replace
 from itertools import chain
 from typing import Any
 
-from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.access.keyring import Adoption
 from curve_py.access.token_names import is_token_name
+from curve_py.base import clock
+from curve_py.base.types import DELETED_MARK, EventKind
 from curve_py.errors import ConflictError, InvalidError
 from curve_py.proto import keys_pb2 as pb
 from curve_py.proto import meta_pb2
 from curve_py.proto.common_pb2 import Empty
 from curve_py.service.callers import caller
-from curve_py.types import DELETED_MARK, EventKind
 from metaserver.api import copies
 from metaserver.api.conditions import without_pool
 from metaserver.api.convert import request_id_of, seconds_left

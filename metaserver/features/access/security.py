@@ -13,13 +13,13 @@ import hashlib
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 
-from curve_py import clock, supervisor
 from curve_py.access import steps
 from curve_py.access.credential import RELOAD_SECONDS, TRUST_SECONDS, Credential, rank
 from curve_py.access.keyring import Keyring, Step
+from curve_py.base import clock, supervisor
+from curve_py.base.types import new_uuid
 from curve_py.errors import BusyError, ConflictError, CurveError
 from curve_py.proto.access_pb2 import KeyringState
-from curve_py.types import new_uuid
 from metaserver.domain.event_texts import Text
 from metaserver.domain.old_formats import RequireFeatures
 from metaserver.service.event_origin import event_of

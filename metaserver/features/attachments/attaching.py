@@ -12,9 +12,9 @@ from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, replace
 
 from curve_py.access.keyring import Keyring
+from curve_py.base.supervisor import wait_for
+from curve_py.base.types import new_uuid
 from curve_py.errors import ConflictError, CurveTimeoutError, FencedError, UnavailableError
-from curve_py.supervisor import wait_for
-from curve_py.types import new_uuid
 from metaserver.domain.cluster import VERSIONS_AHEAD, RaiseVersions
 from metaserver.domain.fencing import revoked_max
 from metaserver.features.attachments.commands.attaching import AttachVolume, LocateAttachment

@@ -6,7 +6,7 @@ loop.
 
 from __future__ import annotations
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import NoSpaceError
 from metaserver.domain.ports import ChunkserverGateway
 from metaserver.domain.reach import fenced_copysets

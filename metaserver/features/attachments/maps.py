@@ -10,8 +10,15 @@ from dataclasses import dataclass, replace
 
 from curve_py.access.keyring import Keyring
 from curve_py.access.ticket import issue_ticket
-from curve_py.qos import NO_LIMITS, AttachmentQos
-from curve_py.volume_map import MapCopyset, MapStore, Ticket, VolumeMap, encode, encode_table
+from curve_py.records.qos import NO_LIMITS, AttachmentQos
+from curve_py.records.volume_map import (
+    MapCopyset,
+    MapStore,
+    Ticket,
+    VolumeMap,
+    encode,
+    encode_table,
+)
 from metaserver.domain.locality import distance
 from metaserver.domain.reach import copyset_count, reached_copysets
 from metaserver.domain.state import MetaState

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER, VHOST_USER_EXPORT_HOLDER
+from curve_py.base.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER, VHOST_USER_EXPORT_HOLDER
 
 # In logs from before the leader said how long a node's id may be.
 NODE_CHARACTERS_MAX_FORMERLY = 192

@@ -6,15 +6,15 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 
-from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.access.keyring import Adoption, Keyring
+from curve_py.base import clock
+from curve_py.base.types import NODE_CHARACTERS_MAX
 from curve_py.errors import FencedError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
 from curve_py.proto.gateway_pb2 import HostAccess
 from curve_py.service.callers import caller
-from curve_py.types import NODE_CHARACTERS_MAX
 from metaserver.api.conditions import as_own_node
 from metaserver.api.convert import (
     any_content_of,

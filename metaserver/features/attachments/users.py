@@ -12,10 +12,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import new_uuid
 from curve_py.errors import ConflictError, UnavailableError
 from curve_py.rules.holders import is_same_program, pid_of
-from curve_py.types import new_uuid
 from metaserver.domain.fencing import conflicting
 from metaserver.features.attachments.commands.attaching import AttachVolume, DetachVolume
 from metaserver.features.attachments.records import Attachment

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from curve_py import clock
+from curve_py.base import clock
 from metaserver.domain.schedules import is_due
 from metaserver.features.backups.commands.backups import RunMetadataSchedule
 from metaserver.service.passes import Pace, on_change, repeat

@@ -12,14 +12,14 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from curve_py import clock
 from curve_py.backup.layout import LEASE_SECONDS
 from curve_py.backup.ownership import is_in_history
+from curve_py.base import clock
+from curve_py.base.types import volume_uuid
 from curve_py.errors import BusyError, ConflictError
 from curve_py.proto.meta_pb2 import ClusterInfo
 from curve_py.proto.transfer_pb2 import RemainingBackup
 from curve_py.service.incarnation import Incarnation
-from curve_py.types import volume_uuid
 from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.snapshot_index import By
 from metaserver.features.backups.commands.notes import (

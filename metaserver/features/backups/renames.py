@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from curve_py.backup.documents import Description
 from curve_py.backup.links import chain_of_volume
-from curve_py.types import volume_uuid
+from curve_py.base.types import volume_uuid
 from metaserver.domain.snapshot_index import common_ids
 from metaserver.domain.state import MetaState
 from metaserver.service.acting_key import own_pool

@@ -26,21 +26,21 @@ from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Repository
 from curve_py.backup.requests import restore_request
+from curve_py.base.types import URL_CHARACTERS_MAX
 from curve_py.client import ScheduleInfo
 from curve_py.client.backups import operations as backup_operations
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Rpc, blocking_call, only
 from curve_py.client.snapshots import operations as snapshot_operations
 from curve_py.client.transfers import operations as transfer_operations
-from curve_py.durations import parse_duration
 from curve_py.errors import CurveError, InvalidError
+from curve_py.parsing.durations import parse_duration
+from curve_py.parsing.sizes import parse_rate
 from curve_py.proto.meta_pb2 import GetVolumeRequest, LoadVolumeRequest
 from curve_py.proto.snapshot_pb2 import SnapshotSchedule, UpdateSchedulesRequest
 from curve_py.proto.transfer_pb2 import ChangeTransferRequest, CreateBackupRequest, TransferSecrets
 from curve_py.records.transfers import BackupOrders, TransferInfo, transfer_info
 from curve_py.records.volumes import VolumeInfo, volume_info
-from curve_py.sizes import parse_rate
-from curve_py.types import URL_CHARACTERS_MAX
 from metaserver.adapters.repository_calls import off_loop
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
@@ -383,7 +383,9 @@ async def import_volume(cluster: Cluster, credentials: Credentials, body: Import
     )
 
     def inspect() -> Any:
-        from curve_py.sources.images import inspect_image  # it would delay the first request
+        from curve_py.transfers.sources.images import (
+            inspect_image,  # it would delay the first request
+        )
 
         return inspect_image(body.url, body.format, credentials)
 

@@ -17,14 +17,14 @@ from typing import Any
 
 import zstandard
 
-from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.backup.layout import LEASE
 from curve_py.backup.links import chain_of_volume
+from curve_py.base import clock
+from curve_py.base.types import POLICY_MARK, URL_CHARACTERS_MAX, volume_uuid
 from curve_py.errors import BusyError, ConflictError, InvalidError
 from curve_py.proto import keys_pb2
 from curve_py.proto import transfer_pb2 as pb
-from curve_py.types import POLICY_MARK, URL_CHARACTERS_MAX, volume_uuid
 from metaserver.adapters.sealing import seal_host_keys
 from metaserver.api.conditions import safe_remotes
 from metaserver.api.convert import check_reference, request_id_of

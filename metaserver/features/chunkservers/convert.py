@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from curve_py.disk_faults import describe_fault
+from curve_py.base.disk_faults import describe_fault
 from curve_py.proto import common_pb2, meta_pb2
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.state import MetaState

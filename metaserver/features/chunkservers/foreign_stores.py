@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import ConflictError
 from metaserver.domain.state import MetaState
 from metaserver.features.chunkservers.records import Chunkserver

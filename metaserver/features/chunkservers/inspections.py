@@ -10,10 +10,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
+from curve_py.base.types import CHUNK_BYTES, copyset_text, uuid_text
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.common_pb2 import ReplicaDifference
-from curve_py.types import CHUNK_BYTES, copyset_text, uuid_text
 from metaserver.domain.event_texts import Text
 from metaserver.domain.ports import CheckOutcome, ChunkserverGateway, UnreachableError, VolumeExtent
 from metaserver.domain.reach import copyset_count, reached_copysets

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence, Se
 from functools import partial
 from typing import TypeVar
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import ConflictError, CurveError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.stopping import Evidence, Server, check_stop

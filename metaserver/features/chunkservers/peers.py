@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from curve_py import clock
+from curve_py.base import clock
 from metaserver.domain.cluster import VERSIONS_AHEAD, RaiseVersions
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import ChunkserverGateway, UnreachableError

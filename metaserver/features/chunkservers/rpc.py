@@ -6,12 +6,12 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import NODE_CHARACTERS_MAX, TRACE_MS_MAX, uuid_text
 from curve_py.errors import ConflictError, ExistsError, FencedError, InvalidError, NotFoundError
+from curve_py.parsing.addresses import check_numeric_address, split_address
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
-from curve_py.types import NODE_CHARACTERS_MAX, TRACE_MS_MAX, uuid_text
-from curve_py.volume_map import check_numeric_address, split_address
 from metaserver.api.convert import check_reference, request_id_of
 from metaserver.api.rpc import ADMINS, ALL, CLUSTER_ADMINS, SERVERS, VIEWERS, Calls, rpc, to
 from metaserver.domain import limits

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Set
 from dataclasses import dataclass, replace
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.service.callers import caller
 from metaserver.domain.event_texts import Text
 from metaserver.domain.limits import TURN_SECONDS

@@ -12,9 +12,9 @@ import weakref
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.supervisor import wait_for
 from curve_py.errors import ConflictError, CurveTimeoutError, NoSpaceError, NotFoundError
-from curve_py.supervisor import wait_for
 from metaserver.domain.layer_ports import LayerStep
 from metaserver.domain.results import Postponed, Refusal
 from metaserver.domain.state import MetaState

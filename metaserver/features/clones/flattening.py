@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 
-from curve_py import clock
+from curve_py.base import clock
 from metaserver.domain.layer_ports import Hold, LayerItem, LayerStep
 from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.reach import reached_copysets

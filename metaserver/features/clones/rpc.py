@@ -6,12 +6,12 @@ import contextlib
 from dataclasses import dataclass, replace
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import SECTOR_BYTES, URL_CHARACTERS_MAX
 from curve_py.errors import InvalidError
+from curve_py.parsing.sizes import is_exact_size, parse_device_sector
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
-from curve_py.sizes import is_exact_size, parse_device_sector
-from curve_py.types import SECTOR_BYTES, URL_CHARACTERS_MAX
 from metaserver.adapters.sealing import seal
 from metaserver.api.conditions import names_repository, safe_remotes
 from metaserver.api.convert import any_content_of, check_reference, request_id_of, seconds_left

@@ -6,8 +6,8 @@ Thread: the asyncio loop.
 
 from __future__ import annotations
 
-from curve_py.disk_faults import describe_fault
-from curve_py.types import EventKind
+from curve_py.base.disk_faults import describe_fault
+from curve_py.base.types import EventKind
 from metaserver.domain.event_texts import Text, store_names
 from metaserver.domain.health_view import StoreState
 from metaserver.service.event_origin import event_of

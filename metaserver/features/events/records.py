@@ -15,7 +15,7 @@ from itertools import chain
 from operator import attrgetter
 from typing import Any
 
-from curve_py.types import EventKind
+from curve_py.base.types import EventKind
 from metaserver.domain.log_version import LOG_0_1, LOG_0_4, since
 
 EVENTS_PER_KIND_MAX = 5000

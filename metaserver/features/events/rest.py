@@ -7,8 +7,8 @@ from typing import Annotated, Literal
 
 from fastapi import Query
 
+from curve_py.base.types import EventKind
 from curve_py.client.events import operations as events
-from curve_py.types import EventKind
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs

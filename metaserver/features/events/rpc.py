@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
+from curve_py.base.types import EVENTS_PAGE_MAX, EventKind
 from curve_py.errors import InvalidError
 from curve_py.proto import event_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
-from curve_py.types import EVENTS_PAGE_MAX, EventKind
 from metaserver.api.conditions import without_pool
 from metaserver.api.rpc import CLUSTER_ADMINS, VIEWERS, Calls, rpc, to
 

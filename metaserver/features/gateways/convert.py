@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from curve_py.base.types import volume_uuid
 from curve_py.errors import InvalidError
-from curve_py.nvme import parse_host_nqn, parse_key, subsystem_nqn
+from curve_py.parsing.addresses import check_numeric_address
 from curve_py.proto import gateway_pb2 as pb
 from curve_py.records.by_name import message_from
-from curve_py.types import volume_uuid
-from curve_py.volume_map import check_numeric_address
+from curve_py.records.nvme import parse_host_nqn, parse_key, subsystem_nqn
 from metaserver.domain.limits import check_name
 from metaserver.domain.state import MetaState
 from metaserver.features.gateways.heartbeats import GatewayHeartbeats

@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
-from curve_py import clock
-from curve_py.command_text import command_text
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
 from curve_py.proto import gateway_pb2 as pb
 from metaserver.features.gateways.commands.gateways import Trouble
 from metaserver.features.gateways.records import Export

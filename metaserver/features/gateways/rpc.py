@@ -6,11 +6,11 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from curve_py.access.key import Role
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from curve_py.errors import InvalidError, NotFoundError
-from curve_py.nvme import parse_host_nqn
 from curve_py.proto import gateway_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
+from curve_py.records.nvme import parse_host_nqn
 from metaserver.api.conditions import assigned
 from metaserver.api.convert import request_id_of, seconds_left
 from metaserver.api.rpc import CLUSTER_ADMINS, PROVISIONERS, VIEWERS, Calls, rpc, to

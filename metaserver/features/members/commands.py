@@ -13,9 +13,8 @@ import hashlib
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 
-from curve_py.addresses import parse_address
-from curve_py.types import uuid_text
-from curve_py.volume_map import split_address
+from curve_py.base.types import uuid_text
+from curve_py.parsing.addresses import parse_address, split_address
 from metaserver.domain import fates
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text, joined

@@ -11,7 +11,7 @@ import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import BusyError, ConflictError
 from metaserver.domain.ports import RaftNode
 from metaserver.domain.results import Done, RefusedError

@@ -13,11 +13,11 @@ import secrets
 from dataclasses import dataclass, field
 from typing import Any
 
-from curve_py import clock
 from curve_py.access.key import Role
+from curve_py.base import clock
+from curve_py.base.types import NODE_CHARACTERS_MAX
 from curve_py.errors import InvalidError, UnavailableError
 from curve_py.proto import host_pb2 as pb
-from curve_py.types import NODE_CHARACTERS_MAX
 from metaserver.api.conditions import as_own_node
 from metaserver.api.convert import check_header
 from metaserver.api.rpc import CLUSTER_ADMINS, Calls, rpc, to

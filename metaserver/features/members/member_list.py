@@ -12,8 +12,8 @@ import logging
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from curve_py import clock
-from curve_py.addresses import is_numeric
+from curve_py.base import clock
+from curve_py.parsing.addresses import is_numeric
 from curve_py.service.known_metaservers import NOTICE_SECONDS
 from metaserver.domain.ports import RaftNode
 from metaserver.features.members.commands import has_left_place

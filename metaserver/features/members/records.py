@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from curve_py.features import GUARDS, PRUNING
+from curve_py.base.features import GUARDS, PRUNING
 from metaserver.domain.log_version import LOG_0_3, LOG_0_4, LOG_0_5
 
 
@@ -18,7 +18,7 @@ class Cluster:
 
 @dataclass(frozen=True, slots=True)
 class Agreement:
-    """The cluster's version, and the stores' formats as masks (curve_py/features.py).
+    """The cluster's version, and the stores' formats as masks (curve_py/base/features.py).
 
     The last two fields only stop old metaservers, and follow from the version.
     """

@@ -5,16 +5,20 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from curve_py.addresses import is_loopback, parse_address
-from curve_py.discovery.host_layout import SERVER_PORTS
+from curve_py.base.features import NEWEST_LOG, PURPOSES
+from curve_py.base.version import VERSION
+from curve_py.client.discovery.host_layout import SERVER_PORTS
 from curve_py.errors import InvalidError
-from curve_py.features import NEWEST_LOG, PURPOSES
+from curve_py.parsing.addresses import (
+    check_numeric_address,
+    is_loopback,
+    parse_address,
+    split_address,
+)
 from curve_py.proto import membership_pb2 as pb
 from curve_py.proto import meta_pb2
 from curve_py.proto.common_pb2 import Empty
 from curve_py.service.reaching import connection_failures
-from curve_py.version import VERSION
-from curve_py.volume_map import check_numeric_address, split_address
 from metaserver.adapters import log_version
 from metaserver.api.rpc import ALL, CLUSTER_ADMINS, VIEWERS, Calls, rpc
 from metaserver.domain.cluster import CompleteUpgrade

@@ -8,12 +8,12 @@ from collections.abc import Iterator
 from dataclasses import asdict, fields, replace
 from itertools import islice
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import MIRROR_ROUND_PATTERN, REGION_CHUNKS
 from curve_py.errors import ErrorKind, InvalidError
 from curve_py.proto import mirror_pb2 as pb
-from curve_py.qos import QosLimits, check_limits
 from curve_py.records.by_name import message_from
-from curve_py.types import MIRROR_ROUND_PATTERN, REGION_CHUNKS
+from curve_py.records.qos import QosLimits, check_limits
 from metaserver.api.convert import target_message
 from metaserver.domain import mirrors
 from metaserver.domain.limits import check_name

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from functools import cache, partial
 
-from curve_py import clock
+from curve_py.base import clock
 from metaserver.domain import mirrors
 from metaserver.domain.schedules import is_due
 from metaserver.domain.state import MetaState

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from curve_py.command_text import command_text
-from curve_py.durations import format_duration
+from curve_py.base.command_text import command_text
+from curve_py.parsing.durations import format_duration
 from curve_py.proto.mirror_pb2 import MirrorGap, MirrorSighting
 from metaserver.domain import mirrors
 from metaserver.domain.mirror_settings import missing_schedules, place_of

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from curve_py.qos import NO_LIMITS, QosLimits
-from curve_py.types import POLICY_MARK
+from curve_py.base.types import POLICY_MARK
+from curve_py.records.qos import NO_LIMITS, QosLimits
 from metaserver.domain.log_version import LOG_0_4, since
 from metaserver.features.shares.records import Share
 from metaserver.features.snapshots.records import Schedule

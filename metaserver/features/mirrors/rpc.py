@@ -9,12 +9,12 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from curve_py import clock
-from curve_py.command_text import command_text
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
+from curve_py.base.types import MIRROR_CATCH_UP_SECONDS_DEFAULT, MIRROR_CATCH_UP_SECONDS_MAX
 from curve_py.errors import ConflictError, InvalidError, UnavailableError
 from curve_py.proto import mirror_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
-from curve_py.types import MIRROR_CATCH_UP_SECONDS_DEFAULT, MIRROR_CATCH_UP_SECONDS_MAX
 from metaserver.api.conditions import safe_remotes
 from metaserver.api.convert import check_reference, request_id_of, seconds_left
 from metaserver.api.rpc import PROVISIONERS, VIEWERS, rpc, to

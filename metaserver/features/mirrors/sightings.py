@@ -10,12 +10,12 @@ import asyncio
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from curve_py import clock
-from curve_py.command_text import command_text
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
+from curve_py.base.supervisor import wait_for
 from curve_py.errors import ErrorKind
 from curve_py.proto.mirror_pb2 import MirrorGap, MirrorSighting
 from curve_py.rules.health.findings import MIRROR_GRACE_SECONDS, MIRROR_LAG_INTERVALS
-from curve_py.supervisor import wait_for
 from metaserver.domain.transfers import is_paused
 from metaserver.features.mirrors.gaps import applied_round, own_gaps, peer_gaps
 from metaserver.features.mirrors.records import Mirror, MirrorRole, Round

@@ -6,11 +6,11 @@ import asyncio
 from dataclasses import dataclass, replace
 from typing import Any
 
-from curve_py import clock
 from curve_py.access.key import Role
+from curve_py.base import clock
+from curve_py.base.types import MIRROR_ROUNDS_MAX
 from curve_py.errors import InvalidError
 from curve_py.proto import mirror_pb2 as pb
-from curve_py.types import MIRROR_ROUNDS_MAX
 from metaserver.api.convert import seconds_left
 from metaserver.api.rpc import Calls, rpc, to
 from metaserver.domain import mirrors

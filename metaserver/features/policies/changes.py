@@ -9,13 +9,13 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from curve_py import clock
-from curve_py.command_text import command_text
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
+from curve_py.base.types import EVERY_SECONDS_MAX, NAME_CHARACTERS_MAX, POLICY_KEEP_DEFAULT
 from curve_py.errors import ConflictError, ExistsError, InvalidError, NotFoundError
 from curve_py.proto import policy_pb2 as pb
 from curve_py.proto.transfer_pb2 import Deletions
 from curve_py.rules.labels import parse_conditions
-from curve_py.types import EVERY_SECONDS_MAX, NAME_CHARACTERS_MAX, POLICY_KEEP_DEFAULT
 from metaserver.domain.key_scope import is_revoked
 from metaserver.domain.policies import selects
 from metaserver.domain.snapshot_index import By

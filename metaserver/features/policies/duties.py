@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 
-from curve_py import clock
+from curve_py.base import clock
 from metaserver.domain.policies import is_stopped
 from metaserver.domain.state import MetaState
 from metaserver.features.policies.commands.coverage import CoverVolumes, covered

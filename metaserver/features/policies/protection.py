@@ -11,11 +11,11 @@ from collections import Counter
 from collections.abc import AsyncIterator, Container, Iterator, Sequence
 from dataclasses import dataclass, field
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import CLAIM_LABEL
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import policy_pb2 as pb
 from curve_py.records.policies import PROTECTION_STATES as STATES
-from curve_py.types import CLAIM_LABEL
 from metaserver.domain.snapshot_index import By, common_ids
 from metaserver.domain.state import MetaState
 from metaserver.features.mirrors.sightings import Sightings, Verdict

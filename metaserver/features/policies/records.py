@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from curve_py.types import POLICY_MARK
+from curve_py.base.types import POLICY_MARK
 from metaserver.domain.log_version import LOG_0_5, since
 from metaserver.features.transfers.records import Owner, Remote
 

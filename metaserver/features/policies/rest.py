@@ -8,11 +8,11 @@ from typing import Annotated, cast
 
 from pydantic import Field
 
+from curve_py.base.types import URL_CHARACTERS_MAX
 from curve_py.client.policies import operations
 from curve_py.client.policies.options import PolicyOptions, request_of
 from curve_py.proto.transfer_pb2 import TransferSecrets
 from curve_py.records.policies import PolicyInfo, ProtectionPage
-from curve_py.types import URL_CHARACTERS_MAX
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.identity import accepting, only_if, only_same

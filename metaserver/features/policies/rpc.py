@@ -6,7 +6,7 @@ import asyncio
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.proto import policy_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
 from curve_py.records.by_name import message_from

@@ -17,9 +17,9 @@ from itertools import pairwise, takewhile
 
 from cronsim import CronSim, CronSimError
 
+from curve_py.base.types import EVERY_SECONDS_MAX
 from curve_py.errors import InvalidError
 from curve_py.rules.cron import plain_fields
-from curve_py.types import EVERY_SECONDS_MAX
 from metaserver.features.policies.records import Policy
 
 CRON_CHARACTERS_MAX = 256

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from curve_py import clock
-from curve_py.command_text import command_text
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
+from curve_py.base.types import DELETED_MARK
 from curve_py.proto import policy_pb2 as pb
-from curve_py.types import DELETED_MARK
 from metaserver.domain import schedules
 from metaserver.domain.key_scope import is_revoked
 from metaserver.domain.policies import is_stopped

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from metaserver.domain import fates, pool_moves, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, joined

@@ -13,8 +13,9 @@ import math
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
-from curve_py import clock
-from curve_py.command_text import command_text
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
+from curve_py.base.supervisor import wait_for
 from curve_py.errors import (
     ConflictError,
     CurveError,
@@ -23,7 +24,6 @@ from curve_py.errors import (
     UnavailableError,
 )
 from curve_py.rules.pool_settings import ACCEPT_RISK
-from curve_py.supervisor import wait_for
 from metaserver.domain import pool_moves
 from metaserver.domain.layer_ports import LayerItem, LayerStep
 from metaserver.domain.pool_moves import move_of

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from curve_py.access.key import Role
-from curve_py.command_text import command_text
-from curve_py.types import POLICY_MARK
+from curve_py.base.command_text import command_text
+from curve_py.base.types import POLICY_MARK
 from metaserver.domain import policies, quotas, repositories
 from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.pool_moves import move_of, snapshots_of

@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from curve_py.backoff import Backoff
+from curve_py.base.backoff import Backoff
 
 PAUSE_SECONDS_MAX = 5.0  # a volume that is frozen for so long goes on in its old pool
 _SHORT_SECONDS = 0.5

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
-from curve_py.command_text import command_text
-from curve_py.durations import format_duration
+from curve_py.base.command_text import command_text
 from curve_py.errors import ConflictError
+from curve_py.parsing.durations import format_duration
 from curve_py.rules.pool_settings import ACCEPT_RISK
 from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.policies import is_stopped

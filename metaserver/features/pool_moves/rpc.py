@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from curve_py import clock
 from curve_py.access.key import Role
-from curve_py.command_text import command_text
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
 from curve_py.errors import ConflictError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb

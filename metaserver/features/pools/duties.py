@@ -15,9 +15,9 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import COPYSETS_MAX
 from curve_py.errors import CurveError, InvalidError, NoPlacementError, NotFoundError
-from curve_py.types import COPYSETS_MAX
 from metaserver.domain.disks import count_disks, on_found_disks
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.placement import ImpossiblePlacementError, Placement, count_domains, place

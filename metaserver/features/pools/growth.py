@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from curve_py.types import CHUNK_BYTES, COPYSETS_MAX, REGION_CHUNKS
+from curve_py.base.types import CHUNK_BYTES, COPYSETS_MAX, REGION_CHUNKS
 from metaserver.domain.state import MetaState
 from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.features.pools.records import Growth, Pool, PoolSettings

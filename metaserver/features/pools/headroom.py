@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import asyncio
 
+from curve_py.base.types import HEADROOM_SECONDS_MAX
 from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.types import HEADROOM_SECONDS_MAX
 from metaserver.domain.event_texts import Text
 from metaserver.domain.ports import ChunkserverGateway, UnreachableError
 from metaserver.features.chunkservers.inspections import stores_of_pool, unreachable_store

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections import Counter
 
+from curve_py.base.types import POOL_REPLICAS_MAX
 from curve_py.errors import ConflictError, InvalidError, NoSpaceError
+from curve_py.parsing.sizes import format_size
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
 from curve_py.rules.pool_settings import ACCEPT_RISK
-from curve_py.sizes import format_size
-from curve_py.types import POOL_REPLICAS_MAX
 from metaserver.domain.placement import ImpossiblePlacementError, choose_domain, domain_of
 from metaserver.domain.state import MetaState
 from metaserver.features.pools.records import FailureDomain, Pool

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
 from metaserver.api.convert import request_id_of, seconds_left

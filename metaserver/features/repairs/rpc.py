@@ -13,11 +13,11 @@ from datetime import UTC, datetime
 from itertools import count
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import volume_uuid
 from curve_py.errors import ConflictError, CurveError, CurveTimeoutError, NotLeaderError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.repairs import OUTPUT_CHARACTERS_MAX, RUNS_MAX, Repair, RepairState, repair_of
-from curve_py.types import volume_uuid
 from metaserver.api.convert import check_reference, request_id_of, seconds_left
 from metaserver.api.rpc import MOUNTERS, PROVISIONERS, Calls, rpc, to
 from metaserver.domain.key_scope import check_writer

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from curve_py.disk_faults import describe_fault
+from curve_py.base.disk_faults import describe_fault
 from curve_py.proto import common_pb2 as pb
 from curve_py.rules.space import kept_bytes
 from metaserver.domain.health_view import CopysetView, HealthView, StoreState, StoreView

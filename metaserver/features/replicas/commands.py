@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from curve_py.types import copyset_text
+from curve_py.base.types import copyset_text
 from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, store_names

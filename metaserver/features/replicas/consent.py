@@ -11,7 +11,7 @@ import heapq
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.proto import meta_pb2 as pb
 from metaserver.domain.command import Command
 from metaserver.domain.data_loss import has_loss_marks, loss_label, may_hold_data

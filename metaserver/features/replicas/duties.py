@@ -19,7 +19,7 @@ import sys
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field, replace
 
-from curve_py import clock
+from curve_py.base import clock
 from metaserver.domain.health_view import HealthView, StoreState
 from metaserver.domain.ports import (
     ChangeOutcome,

@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping, Set
 
-from curve_py import clock
+from curve_py.base import clock
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import ChunkserverGateway, Survivor, UnreachableError, WriteOffStep
 from metaserver.domain.state import MetaState

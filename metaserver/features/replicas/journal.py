@@ -10,8 +10,8 @@ from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from curve_py import clock
-from curve_py.types import copyset_text
+from curve_py.base import clock
+from curve_py.base.types import copyset_text
 from metaserver.domain.health_view import HealthView
 from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.features.replicas.commands import CancelMove, StartMove

@@ -7,10 +7,10 @@ from collections.abc import Collection, Set
 from dataclasses import dataclass
 from typing import Any
 
+from curve_py.base.types import uuid_text
 from curve_py.client.replicas.losses import loss_of
 from curve_py.errors import ConflictError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.types import uuid_text
 from metaserver.api.convert import request_id_of
 from metaserver.api.rpc import CLUSTER_ADMINS, Calls, rpc
 from metaserver.domain.health_view import StoreState

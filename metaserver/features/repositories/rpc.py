@@ -7,14 +7,14 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 from typing import Any
 
-from curve_py import clock
 from curve_py.backup.keys import KEY_FILE_BYTES_MAX, Key, decrypt, parse_key
 from curve_py.backup.location import absolute_location
+from curve_py.base import clock
+from curve_py.base.types import NAME_CHARACTERS_MAX
 from curve_py.errors import ConflictError, InvalidError, UnauthenticatedError
 from curve_py.proto import repository_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
 from curve_py.proto.transfer_pb2 import TransferSecrets
-from curve_py.types import NAME_CHARACTERS_MAX
 from metaserver.adapters.sealing import seal, unseal
 from metaserver.api.convert import request_id_of, seconds_left
 from metaserver.api.rpc import CLUSTER_ADMINS, PROVISIONERS, VIEWERS, Calls, rpc, to

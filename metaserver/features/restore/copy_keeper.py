@@ -16,10 +16,10 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from curve_py import clock
-from curve_py.sizes import format_size
-from curve_py.supervisor import wait_for
-from curve_py.types import metadata_record_bytes
+from curve_py.base import clock
+from curve_py.base.supervisor import wait_for
+from curve_py.base.types import metadata_record_bytes
+from curve_py.parsing.sizes import format_size
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import UnreachableError
 from metaserver.domain.state_deltas import delta, differs

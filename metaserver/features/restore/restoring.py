@@ -14,7 +14,7 @@ import hashlib
 import logging
 from dataclasses import dataclass
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import ConflictError, CurveError
 from curve_py.service.callers import caller
 from metaserver.domain.event_texts import Text

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import asdict, dataclass
 from typing import Any
 
+from curve_py.base.types import REGION_CHUNKS
 from curve_py.errors import InvalidError
 from curve_py.proto import restore_pb2 as pb
-from curve_py.types import REGION_CHUNKS
 from metaserver.api.rpc import CLUSTER_ADMINS, Calls, rpc
 from metaserver.domain.limits import check_layout
 from metaserver.features.restore.reconciling.layouts import Stated

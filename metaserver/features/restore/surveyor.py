@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import TypeVar
 
-from curve_py import clock
+from curve_py.base import clock
 from metaserver.domain.ports import UnreachableError
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState

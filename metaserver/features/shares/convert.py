@@ -6,10 +6,10 @@ import ipaddress
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
+from curve_py.base.types import NODE_CHARACTERS_MAX, volume_uuid
 from curve_py.errors import InvalidError
 from curve_py.proto import share_pb2 as pb
 from curve_py.records.by_name import message_from
-from curve_py.types import NODE_CHARACTERS_MAX, volume_uuid
 from metaserver.domain.state import MetaState
 from metaserver.features.shares.heartbeats import ShareHeartbeats, mounted_by_hand
 from metaserver.features.shares.records import Share, ShareDirectory, ShareStep

@@ -17,8 +17,8 @@ from dataclasses import replace
 from ipaddress import IPv4Interface
 from itertools import starmap
 
-from curve_py.addresses import floating_subnet
 from curve_py.errors import ConfigError, ConflictError, CurveTimeoutError, InvalidError
+from curve_py.parsing.addresses import floating_subnet
 from curve_py.proto import share_pb2 as pb
 from metaserver.domain.command import Command
 from metaserver.features.attachments.commands.publications import UnpublishVolume

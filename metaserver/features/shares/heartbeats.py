@@ -9,11 +9,11 @@ import math
 from collections.abc import Container, Mapping
 from dataclasses import dataclass
 
-from curve_py import clock
 from curve_py.access.host_keys import host_key_name
 from curve_py.access.key import Role
-from curve_py.chart import by_place
-from curve_py.command_text import command_text
+from curve_py.base import clock
+from curve_py.base.chart import by_place
+from curve_py.base.command_text import command_text
 from curve_py.proto import share_pb2 as pb
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.shares.records import Share, ShareStep

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from curve_py import clock
 from curve_py.access.key import Role
+from curve_py.base import clock
 from curve_py.errors import ConflictError, InvalidError, NotFoundError
 from curve_py.proto import share_pb2 as pb
 from curve_py.proto.common_pb2 import Empty

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from curve_py import clock
+from curve_py.base import clock
 
 REPORTED_SECONDS = 3600.0  # a machine may never mount the share again
 _FIRST_REPORTS_SECONDS = 10.0

@@ -16,11 +16,11 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from itertools import islice
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import CLONES_END_AT
 from curve_py.errors import NoSpaceError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
-from curve_py.types import CLONES_END_AT
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.features.snapshots.chains import (

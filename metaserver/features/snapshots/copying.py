@@ -13,7 +13,7 @@ import secrets
 from collections.abc import Coroutine
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import CurveError, NoSpaceError, NotFoundError, NotLeaderError
 from metaserver.domain.layer_ports import ImageCopier
 from metaserver.domain.state import MetaState

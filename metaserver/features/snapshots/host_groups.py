@@ -14,8 +14,8 @@ from collections.abc import Hashable, Iterable
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from curve_py import clock
-from curve_py.types import CLAIM_LABEL
+from curve_py.base import clock
+from curve_py.base.types import CLAIM_LABEL
 from metaserver.domain.reach import copyset_count, region_count
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState

@@ -14,8 +14,8 @@ import math
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from curve_py.base.types import copyset_text
 from curve_py.errors import NoSpaceError
-from curve_py.types import copyset_text
 from metaserver.domain.layer_ports import NO_HOLD, Hold, LayerGateway, LayerItem, LayerStep
 from metaserver.domain.ports import CopysetOutcome, UnreachableError
 from metaserver.domain.reach import reached_copysets

@@ -8,13 +8,13 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from curve_py import clock
 from curve_py.access.key import Role
+from curve_py.base import clock
+from curve_py.base.types import volume_uuid
 from curve_py.errors import ExistsError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
-from curve_py.types import volume_uuid
 from metaserver.api.conditions import safe_remotes
 from metaserver.api.convert import check_reference, request_id_of, seconds_left
 from metaserver.api.rpc import PROVISIONERS, VIEWERS, Calls, rpc, to

@@ -22,10 +22,10 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
-from curve_py import clock
-from curve_py.backoff import jittered
+from curve_py.base import clock
+from curve_py.base.backoff import jittered
+from curve_py.base.types import POLICY_MARK
 from curve_py.errors import BusyError, CurveError, CurveTimeoutError, NotLeaderError
-from curve_py.types import POLICY_MARK
 from metaserver.domain.policies import is_in_force
 from metaserver.domain.results import RefusedError
 from metaserver.domain.schedules import must_run

@@ -17,7 +17,7 @@ import secrets
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import CurveError, CurveTimeoutError
 from metaserver.domain.layer_ports import Hold, LayerItem, LayerStep
 from metaserver.domain.reach import reached_copysets

@@ -13,9 +13,9 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
+from curve_py.parsing.sizes import format_size
 from curve_py.records.space import SpacePart
-from curve_py.sizes import format_size
 from metaserver.domain.layer_ports import OwnerSpace
 from metaserver.domain.state import MetaState
 from metaserver.features.transfers.records import TransferKind

@@ -12,12 +12,12 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import SPACE_PARTS_MAX
 from curve_py.errors import NotFoundError
 from curve_py.proto import space_pb2 as pb
 from curve_py.records.by_name import message_from
 from curve_py.records.space import PoolSpace, SpacePart
-from curve_py.types import SPACE_PARTS_MAX
 from metaserver.api.rpc import VIEWERS, Calls, rpc
 from metaserver.domain.layer_ports import SpaceGateway
 from metaserver.domain.state import MetaState

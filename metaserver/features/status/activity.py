@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from itertools import islice
 from typing import TypeVar
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.proto import activity_pb2 as pb
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.locality import attachment_at, distance, least_distance

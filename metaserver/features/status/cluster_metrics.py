@@ -17,11 +17,11 @@ from typing import NamedTuple
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.parsing.addresses import split_address
 from curve_py.proto.meta_pb2 import ScrubFindings
 from curve_py.rules.memory_budget import tightest_budgets
 from curve_py.service.metric_spec import MetricSpec, declare
-from curve_py.volume_map import split_address
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.placement import find_sharing
 from metaserver.domain.quotas import provisionable_bytes

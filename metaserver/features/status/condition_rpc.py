@@ -13,10 +13,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from curve_py.access.key import Role
+from curve_py.base.types import CONDITION_VOLUMES_MAX
 from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.data_loss import LOST_HEALTH, loss_problem
-from curve_py.types import CONDITION_VOLUMES_MAX
 from metaserver.api.conditions import is_assigned
 from metaserver.api.rpc import VIEWERS, Calls, rpc, to
 from metaserver.domain.health_view import StoreState

@@ -13,12 +13,12 @@ from dataclasses import dataclass, field
 from itertools import chain, islice
 from typing import Any, cast
 
-from curve_py import clock
 from curve_py.access.key import Role
+from curve_py.base import clock
+from curve_py.base.types import DEVICE_TROUBLES_MAX
 from curve_py.errors import InvalidError
 from curve_py.proto import health_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
-from curve_py.types import DEVICE_TROUBLES_MAX
 from metaserver.api.conditions import as_own_node
 from metaserver.api.rpc import SERVERS, Calls, rpc, to
 from metaserver.domain.snapshot_index import By

@@ -16,8 +16,9 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from typing import Any
 
-from curve_py import clock
 from curve_py.access.credential import Credential
+from curve_py.base import clock
+from curve_py.base.types import PROTOCOL_VERSION
 from curve_py.client.core.calls import run_async
 from curve_py.client.status import health
 from curve_py.errors import CurveError, CurveTimeoutError, UnavailableError
@@ -28,7 +29,6 @@ from curve_py.rules.health.messages import report_message
 from curve_py.rules.health.platforms import Site
 from curve_py.rules.health.wording import some
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS, HEALTH_SECONDS, AsyncMetaClient
-from curve_py.types import PROTOCOL_VERSION
 from metaserver.api.rpc import VIEWERS, Calls, rpc
 from metaserver.api.servicer import Servicer
 from metaserver.domain.health_view import StoreState

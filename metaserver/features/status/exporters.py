@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.proto import health_pb2 as pb
 from metaserver.domain.snapshot_index import By
 from metaserver.features.attachments.records import Attachment

@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import NotLeaderError
 from curve_py.rules.health.findings import HealthReport, Severity
 from curve_py.service.metric_spec import MetricSpec

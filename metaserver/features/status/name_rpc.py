@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from curve_py.access.key import Role
-from curve_py.features import PURPOSES
+from curve_py.base.features import PURPOSES
+from curve_py.base.types import uuid_text
 from curve_py.proto import names_pb2 as pb
-from curve_py.types import uuid_text
 from metaserver.api.rpc import ALL, VIEWERS, Calls, rpc
 from metaserver.domain.repositories import may_use
 from metaserver.domain.snapshot_index import By

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import islice
 
+from curve_py.base.types import MIRROR_VOLUMES_MAX, MIRRORS_MAX, SHARE_PORTS
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
-from curve_py.types import MIRROR_VOLUMES_MAX, MIRRORS_MAX, SHARE_PORTS
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.features.access.commands import KEYS_MAX

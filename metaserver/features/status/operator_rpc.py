@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import InvalidError
 from curve_py.proto import health_pb2 as pb
 from curve_py.proto.common_pb2 import Empty

@@ -9,12 +9,12 @@ from typing import Annotated
 from fastapi import Query
 from pydantic import Field
 
+from curve_py.base.types import ACTIVITY_VOLUMES_MAX
 from curve_py.client.status import activity, health
 from curve_py.client.volumes import conditions
 from curve_py.records.by_name import record_from
 from curve_py.records.status import ClusterStatus, cluster_status
 from curve_py.rules.health.findings import HealthReport
-from curve_py.types import ACTIVITY_VOLUMES_MAX
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs

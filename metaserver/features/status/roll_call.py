@@ -13,7 +13,7 @@ import math
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import UnreachableError
 from metaserver.features.chunkservers.records import Chunkserver

@@ -11,15 +11,15 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any, TypeVar
 
-from curve_py import clock
-from curve_py.chart import own_release
+from curve_py.base import clock
+from curve_py.base.chart import own_release
+from curve_py.base.types import ACTIVITY_VOLUMES_MAX, POLICY_MARK, uuid_text
+from curve_py.base.version import VERSION
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import snapshot_pb2, transfer_pb2
 from curve_py.proto.activity_pb2 import Activity, GetActivityRequest
 from curve_py.proto.health_pb2 import CrashLoop, Crowding, FileSystemSpace
 from curve_py.rules.health.findings import LONG_MIGRATION_SECONDS
-from curve_py.types import ACTIVITY_VOLUMES_MAX, POLICY_MARK, uuid_text
-from curve_py.version import VERSION
 from metaserver.adapters import log_version
 from metaserver.api.convert import schedule_message
 from metaserver.api.rpc import ALL, VIEWERS, Calls, rpc

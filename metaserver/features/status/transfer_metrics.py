@@ -9,7 +9,7 @@ from itertools import product
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.service.metric_spec import MetricSpec
 from metaserver.features.backups.commands.backups import overdue
 from metaserver.features.backups.notes import BackupNotes

@@ -17,11 +17,11 @@ from prometheus_client import generate_latest
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
+from curve_py.base.supervisor import wait_for
+from curve_py.base.types import CONDITION_VOLUMES_MAX
 from curve_py.errors import NotLeaderError
 from curve_py.proto.meta_pb2 import GetVolumeConditionsRequest
 from curve_py.service.metric_spec import MetricSpec
-from curve_py.supervisor import wait_for
-from curve_py.types import CONDITION_VOLUMES_MAX
 from metaserver.features.backups.notes import BackupNotes
 from metaserver.features.mirrors.sightings import Sightings
 from metaserver.features.policies.protection import Protection

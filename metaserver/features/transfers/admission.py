@@ -20,10 +20,10 @@ from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from curve_py import clock
-from curve_py.command_text import command_text
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
 from curve_py.errors import CorruptError, CurveError, NoSpaceError, UnavailableError
-from curve_py.sizes import format_size
+from curve_py.parsing.sizes import format_size
 from metaserver.domain import mirrors
 from metaserver.domain.command import Command
 from metaserver.domain.log_version import LOG_0_7

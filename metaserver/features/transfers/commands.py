@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
+from curve_py.base.types import ENCRYPTED_LABEL, POLICY_MARK
 from curve_py.errors import ErrorKind
-from curve_py.types import ENCRYPTED_LABEL, POLICY_MARK
 from metaserver.domain import fates, schedules, transfers
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text

@@ -8,8 +8,8 @@ from dataclasses import asdict
 from itertools import islice
 
 from curve_py.access.credential import Credential
+from curve_py.parsing.sizes import format_size
 from curve_py.proto import transfer_pb2 as pb
-from curve_py.sizes import format_size
 from metaserver.adapters.sealing import unseal
 from metaserver.api.convert import target_message
 from metaserver.domain import repositories

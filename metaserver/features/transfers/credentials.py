@@ -9,8 +9,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from curve_py.backup.named import AWS_VARIABLES, renewal_remedy, repository_remedy
-from curve_py.command_text import command_text
-from curve_py.durations import format_duration
+from curve_py.base.command_text import command_text
+from curve_py.parsing.durations import format_duration
 from metaserver.domain.state import MetaState
 from metaserver.features.transfers.records import Progress, Transfer, TransferKind
 

@@ -13,8 +13,8 @@ import contextlib
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
+from curve_py.base.types import CONDITION_VOLUMES_MAX
 from curve_py.errors import UnavailableError
-from curve_py.types import CONDITION_VOLUMES_MAX
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import UnreachableError
 from metaserver.domain.snapshot_index import By

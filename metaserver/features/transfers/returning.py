@@ -13,7 +13,7 @@ import contextlib
 import math
 from collections.abc import Awaitable, Callable, Collection, Iterator
 
-from curve_py import clock
+from curve_py.base import clock
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import UnreachableError
 from metaserver.domain.state import Changes

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.backup.blocks import WINDOW_BYTES
-from curve_py.command_text import command_text
+from curve_py.base import clock
+from curve_py.base.command_text import command_text
 from curve_py.errors import ConflictError, CurveError, InvalidError, NotFoundError
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.proto.common_pb2 import Empty

@@ -15,12 +15,12 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from curve_py import clock
 from curve_py.backup.blocks import WINDOW_BYTES
-from curve_py.chart import by_place
+from curve_py.base import clock
+from curve_py.base.chart import by_place
+from curve_py.base.supervisor import wait_for
 from curve_py.errors import CurveError, ErrorKind
 from curve_py.rules.placement import volume_ranges
-from curve_py.supervisor import wait_for
 from metaserver.domain import mirrors
 from metaserver.domain.state import Changes, MetaState
 from metaserver.features.transfers.commands import CancelTransfer, ReportTransfer

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 
-from curve_py import clock
+from curve_py.base import clock
 from metaserver.features.trash.commands import ExpireVolume
 from metaserver.features.volumes.records import Trashed
 from metaserver.service.clocks import Clocks, Earliest

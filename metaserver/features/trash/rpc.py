@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from metaserver.api.convert import check_reference, request_id_of

@@ -13,7 +13,7 @@ import math
 from collections import defaultdict
 from itertools import takewhile
 
-from curve_py import clock
+from curve_py.base import clock
 from metaserver.domain.old_formats import stores_are_at_floor
 from metaserver.domain.ports import ChunkserverGateway, CopysetOutcome, IdListing
 from metaserver.domain.reach import home_copyset_id

@@ -5,15 +5,15 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from curve_py.command_text import command_text
-from curve_py.qos import NO_LIMITS, QosLimits
-from curve_py.types import (
+from curve_py.base.command_text import command_text
+from curve_py.base.types import (
     EXPORT_HOLDER,
     LOSS_LABEL,
     NVME_EXPORT_HOLDER,
     SECTOR_BYTES,
     VHOST_USER_EXPORT_HOLDER,
 )
+from curve_py.records.qos import NO_LIMITS, QosLimits
 from metaserver.domain.log_version import LOG_0_7, since
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.features.attachments.records import Attachment, AttachMode, Fence, Publication

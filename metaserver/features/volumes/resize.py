@@ -12,9 +12,9 @@ import asyncio
 from dataclasses import replace
 from functools import partial
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import CurveTimeoutError
-from curve_py.sizes import round_to_sectors
+from curve_py.parsing.sizes import round_to_sectors
 from metaserver.domain.limits import check_size
 from metaserver.domain.reach import newly_reached, resize_needs_fence
 from metaserver.domain.results import Postponed, Refusal

@@ -11,12 +11,12 @@ from typing import Literal
 
 from pydantic import Field
 
+from curve_py.base.types import CHUNK_BYTES, CLAIM_LABEL
 from curve_py.client.core import requests
 from curve_py.client.pools.operations import selection
 from curve_py.client.pools.space import pool_space
 from curve_py.client.volumes import conditions, operations, publishing
 from curve_py.records.volumes import VolumeInfo, VolumeUsage, volume_info
-from curve_py.types import CHUNK_BYTES, CLAIM_LABEL
 from metaserver.api.convert import volume_message
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster

@@ -7,16 +7,16 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from curve_py import clock
 from curve_py.access.key import Role
+from curve_py.base import clock
+from curve_py.base.types import CHUNK_BYTES, LOSS_LABEL, REGION_CHUNKS, SECTOR_BYTES
 from curve_py.errors import InvalidError
+from curve_py.parsing.sizes import is_exact_size, parse_device_sector
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import share_pb2
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
-from curve_py.qos import QosLimits, check_limits
+from curve_py.records.qos import QosLimits, check_limits
 from curve_py.rules.labels import check_keys
-from curve_py.sizes import is_exact_size, parse_device_sector
-from curve_py.types import CHUNK_BYTES, LOSS_LABEL, REGION_CHUNKS, SECTOR_BYTES
 from metaserver.api.conditions import assigned, is_assigned, not_of_other_nodes, safe_remotes
 from metaserver.api.convert import check_reference, request_id_of, seconds_left, volume_message
 from metaserver.api.rpc import MOUNTERS, PROVISIONERS, VIEWERS, Calls, rpc, to

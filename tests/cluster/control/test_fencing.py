@@ -8,10 +8,10 @@ import grpc
 import pytest
 from harness.wait import eventually_async
 
-from curve_py import volume_map
 from curve_py.errors import FencedError
 from curve_py.proto import chunkserver_pb2, chunkserver_pb2_grpc
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records import volume_map
 from curve_py.service.channel import AsyncSignedChannel
 
 CALL_SECONDS = 60.0  # a bound only

@@ -6,10 +6,10 @@ import json
 import pytest
 from harness.wait import eventually_async
 
+from curve_py.base.version import VERSION
 from curve_py.cli.main import main
 from curve_py.client import AsyncCluster
 from curve_py.client.status import health
-from curve_py.version import VERSION
 
 
 @pytest.fixture

@@ -17,8 +17,8 @@ from harness.wait import eventually
 
 from curve_py.client import Cluster
 from curve_py.local.ports import free_addresses
+from curve_py.parsing.addresses import split_address
 from curve_py.service.secret import create_secret
-from curve_py.volume_map import split_address
 
 CLUSTER = uuid.UUID(int=6)
 

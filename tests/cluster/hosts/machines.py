@@ -9,7 +9,7 @@ import subprocess
 from harness.wait import eventually
 
 from curve_py.access.credential import Credential
-from curve_py.discovery.host_layout import Layout
+from curve_py.client.discovery.host_layout import Layout
 from curve_py.local.processes import clean_environment, console_script
 
 

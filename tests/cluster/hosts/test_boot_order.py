@@ -12,7 +12,7 @@ from harness.wait import eventually
 pytestmark = pytest.mark.system
 
 SERVICES = """python -c '
-from curve_py.discovery.host_layout import Layout
+from curve_py.client.discovery.host_layout import Layout
 from curve_py.host.services import Services
 Services(Layout(), start=True).{}()'"""
 USERS = "libvirtd virtqemud virtstoraged libvirt-guests docker containerd podman-restart"

@@ -19,8 +19,8 @@ from harness.wait import eventually
 from curve_py.access.certificates import create_authority
 from curve_py.access.credential import Credential
 from curve_py.client import Cluster
-from curve_py.discovery.host_layout import Layout
-from curve_py.discovery.place import own_place, place_variables
+from curve_py.client.discovery.host_layout import Layout
+from curve_py.client.discovery.place import own_place, place_variables
 from curve_py.errors import CurveError, UnauthenticatedError
 from curve_py.host import memory_check
 from curve_py.host.disks import plan_disks

@@ -14,7 +14,7 @@ from cluster.hosts.systemd_hosts import REINSTALL, healthy, metaservers
 from harness.wait import eventually
 
 from curve_py.client import Cluster
-from curve_py.discovery.client_settings import read_client_settings
+from curve_py.client.discovery.client_settings import read_client_settings
 from curve_py.service.restore_mark import RESTORE_MARK
 
 CONTENT = b"kept" * 1024

@@ -16,7 +16,7 @@ from harness.paths import BUILD, ROOT
 from harness.releases import PREVIOUS, RELEASES
 from harness.wait import eventually
 
-from curve_py.version import VERSION
+from curve_py.base.version import VERSION
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(2400)]
 

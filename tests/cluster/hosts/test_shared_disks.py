@@ -10,7 +10,7 @@ from cluster.hosts.machines import Machine
 from harness.wait import eventually
 
 from curve_py.client import Cluster
-from curve_py.discovery.host_layout import Layout
+from curve_py.client.discovery.host_layout import Layout
 from curve_py.errors import CurveError
 from curve_py.host.disks import find_stores, plan_disks
 from curve_py.host.partitions import find_partitions, write_table

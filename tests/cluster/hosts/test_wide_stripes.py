@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from curve_py.discovery.host_layout import Layout
+from curve_py.client.discovery.host_layout import Layout
 from curve_py.host import partitions
 from curve_py.host.disks import plan_disks
 from curve_py.linux.programs import run_program

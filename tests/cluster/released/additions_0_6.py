@@ -17,10 +17,9 @@ from additions import KIB, MIB
 from harness.clients.nvme_host import new_key
 from harness.wait import eventually
 
-from curve_py.client import Cluster
+from curve_py.client import Cluster, NvmeHost
 from curve_py.errors import ConflictError
 from curve_py.host.network import issue_token
-from curve_py.nvme import NvmeHost
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.join_pb2 import AdmitNodeRequest
 from curve_py.proto.keys_pb2 import EndTokenRequest

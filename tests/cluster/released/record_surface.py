@@ -51,9 +51,9 @@ SERVICES = {
     "curve-chunkserver": ("chunkserver.settings", "ChunkserverSettings"),
     "curve-agent": ("node_agent.settings", "AgentSettings"),
     "curve-csi": ("csi_driver.settings", "CsiSettings"),
-    "curve-gateway": ("curve_py.gateway.settings", "GatewaySettings"),
+    "curve-gateway": ("curve_py.programs.gateway.settings", "GatewaySettings"),
     "curve-share-server": ("csi_driver.share_server.settings", "ShareServerSettings"),
-    "curve-worker": ("curve_py.worker.settings", "WorkerSettings"),
+    "curve-worker": ("curve_py.programs.worker.settings", "WorkerSettings"),
 }
 JSON_TYPES = {dict: "object", list: "list", str: "text", bool: "boolean", type(None): "null"}
 WAIT_SECONDS = 120.0

@@ -12,7 +12,7 @@ from cluster.seams.content import BLOCK, areas
 from cluster.seams.registry import WAIT_SECONDS
 from harness.wait import eventually
 
-from curve_py.types import SECTOR_BYTES
+from curve_py.base.types import SECTOR_BYTES
 
 _GROWTH_MAX = 1.1
 _SLACK_BYTES = BLOCK

@@ -24,7 +24,7 @@ import subprocess
 import zlib
 
 from curve_py._native.checksum import crc32c
-from curve_py.volume_map import split_address
+from curve_py.parsing.addresses import split_address
 
 HOST_NQN = "nqn.2026-01.org.example:host"
 DISCOVERY_NQN = "nqn.2014-08.org.nvmexpress.discovery"

@@ -9,7 +9,7 @@ import struct
 
 from curve_py._native.checksum import crc32c
 from curve_py.access.ticket import secret_id
-from curve_py.volume_map import split_address
+from curve_py.parsing.addresses import split_address
 
 CLIENT, STORE, METASERVER = 1, 2, 3
 READ, WRITE, ZERO, BLOCK_STATUS, PROBE, CHANGED = 16, 17, 18, 19, 20, 22

@@ -8,7 +8,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from curve_py.types import SECTOR_BYTES
+from curve_py.base.types import SECTOR_BYTES
 from harness.loads import verifying_client
 from harness.wait import eventually
 

@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import httpx
 from google.protobuf.message_factory import GetMessageClass
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2
 from curve_py.proto.activity_pb2 import IoCounters

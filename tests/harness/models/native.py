@@ -11,8 +11,8 @@ import os
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from curve_py.base.features import STORE_FORMATS
 from curve_py.errors import CurveIoError
-from curve_py.features import STORE_FORMATS
 from metaserver.domain.ports import (
     Committed,
     InstallSnapshot,

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.proto import common_pb2 as pb
 from harness.models.fences import VolumeFences
 from harness.wait import eventually_async

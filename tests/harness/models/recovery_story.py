@@ -7,7 +7,7 @@ import itertools
 import random
 from typing import Any
 
-from curve_py import clock
+from curve_py.base import clock
 from harness.models.native import made_group
 from harness.models.recovery import VOTERS, Setup
 from metaserver.features.attachments.commands.attaching import AttachVolume, DetachVolume

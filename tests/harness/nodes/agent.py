@@ -16,10 +16,10 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
+from curve_py.base.types import uuid_bytes
 from curve_py.client.agent import AgentClient
 from curve_py.errors import CurveError
 from curve_py.proto import agent_pb2 as pb
-from curve_py.types import uuid_bytes
 from harness.programs.forking import children_of
 from harness.wait import eventually
 

@@ -28,9 +28,9 @@ from pathlib import Path
 from harness.programs import forking
 from harness.programs.forking import libc
 
-_PACKAGES = ("curve_py", "metaserver", "chunkserver", "csi_driver", "node_agent")
+_PACKAGES = ("curve_py", "metaserver", "chunkserver", "csi_driver", "kube_operator", "node_agent")
 # Few forks need these, and each import makes every fork dearer.
-_LEFT_OUT = ("curve_py.bench", "curve_py.cli.bench", "csi_driver.operator")
+_LEFT_OUT = ("curve_py.bench", "curve_py.cli.bench", "kube_operator")
 # These start other programs of Curve, so each gets a fork server as its own child.
 _PARENTS = {
     "csi_driver.script",

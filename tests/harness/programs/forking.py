@@ -30,17 +30,17 @@ SCRIPTS = {
     "curve-agent": "node_agent.script",
     "curve-chunkserver": "chunkserver.script",
     "curve-csi": "csi_driver.script",
-    "curve-exporter": "curve_py.export.script",
-    "curve-gateway": "curve_py.gateway.script",
+    "curve-exporter": "curve_py.programs.exporter.script",
+    "curve-gateway": "curve_py.programs.gateway.script",
     "curve-metaserver": "metaserver.entrypoints.script",
     "curve-share-server": "csi_driver.share_server.script",
-    "curve-worker": "curve_py.worker.script",
+    "curve-worker": "curve_py.programs.worker.script",
 }
 MODULES = {
     "csi_driver.mounter.process",
     "csi_driver.share_server.helper.process",
     "curve_py.cli.main",
-    "curve_py.worker.child",
+    "curve_py.programs.worker.child",
     "harness.loads.load_client",
     "node_agent.worker",
 }

@@ -1,8 +1,8 @@
-"""The virtual source of curve_py.clock. Only the virtual loop and the test move it."""
+"""The virtual source of curve_py.base.clock. Only the virtual loop and the test move it."""
 
 import asyncio
 
-from curve_py import clock
+from curve_py.base import clock
 from harness.virtual import threads
 
 EPOCH_SECONDS = 1_800_000_000  # the wall time at which every simulation begins

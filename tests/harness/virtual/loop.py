@@ -7,7 +7,7 @@ refuses connections and child processes, whose answers would come in real time.
 import asyncio
 import selectors
 
-from curve_py import clock
+from curve_py.base import clock
 from harness.virtual.clock import advance
 from harness.virtual.threads import run_worker
 

@@ -18,7 +18,7 @@ import grpc
 import httpx
 from grpc import StatusCode
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.service import server
 from curve_py.service.guard import Admission, GuardInterceptor
 from curve_py.service.http import HttpPort

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.service import known_metaservers
 from harness.virtual.clock import VirtualClock
 from harness.virtual.loop import VirtualLoop

@@ -11,9 +11,9 @@ from curve_py.backup.keys import new_key
 from curve_py.backup.layout import MARKER, UNKNOWN_KEY
 from curve_py.backup.repository import Repository
 from curve_py.errors import ConflictError, InvalidError
-from curve_py.mirror.documents import Site
-from curve_py.mirror.requests import enable_request
-from curve_py.mirror.store import MirrorStore
+from curve_py.transfers.mirror.documents import Site
+from curve_py.transfers.mirror.requests import enable_request
+from curve_py.transfers.mirror.store import MirrorStore
 
 KEY, OTHER = new_key(), new_key()
 

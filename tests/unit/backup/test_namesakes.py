@@ -14,13 +14,13 @@ from curve_py.backup.catalog import BackupCatalog
 from curve_py.backup.documents import Writer
 from curve_py.backup.layout import COMPLETE
 from curve_py.backup.objects import _InDirectory
+from curve_py.base.files import sync_folder
+from curve_py.base.types import uuid_text, volume_uuid
 from curve_py.errors import ConflictError, ExistsError, NotFoundError
-from curve_py.files import sync_folder
-from curve_py.mirror.documents import Site as MirrorSite
-from curve_py.mirror.requests import enable_request
-from curve_py.mirror.store import MirrorStore
 from curve_py.proto import meta_pb2, transfer_pb2
-from curve_py.types import uuid_text, volume_uuid
+from curve_py.transfers.mirror.documents import Site as MirrorSite
+from curve_py.transfers.mirror.requests import enable_request
+from curve_py.transfers.mirror.store import MirrorStore
 
 
 class Site:
@@ -234,7 +234,7 @@ def fail_directory_syncs(monkeypatch, number):
 def test_a_directory_that_cannot_be_synced_is_no_failure_but_a_failed_sync_is(
     tmp_path, monkeypatch
 ):
-    monkeypatch.setattr("curve_py.files._sync_file_system", (synced := []).append)
+    monkeypatch.setattr("curve_py.base.files._sync_file_system", (synced := []).append)
     fail_directory_syncs(monkeypatch, errno.EINVAL)
     history = History(tmp_path / "repository")
     history.back_up(snapshot := history.snapshot([0]))

@@ -19,7 +19,7 @@ from curve_py.backup.retention import Retention
 from curve_py.cli.main import main
 from curve_py.errors import ConflictError, HostDeniedError
 from curve_py.proto import transfer_pb2 as pb
-from curve_py.sources.backup import BackupSource
+from curve_py.transfers.sources.backup import BackupSource
 
 pytestmark = pytest.mark.real_time  # the file system dates the marks
 

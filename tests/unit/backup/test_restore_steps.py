@@ -9,9 +9,9 @@ from harness.models.backup_history import BLOCK, FAR, MIB, History
 from harness.wait import eventually
 
 from curve_py.backup.reader import BackupReader
-from curve_py.jobs.loader import LoadJob
-from curve_py.jobs.stalls import Turns
 from curve_py.proto import transfer_pb2 as pb
+from curve_py.transfers.jobs.loader import LoadJob
+from curve_py.transfers.jobs.stalls import Turns
 
 
 @pytest.fixture

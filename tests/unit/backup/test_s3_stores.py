@@ -29,8 +29,8 @@ from curve_py.errors import (
 )
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.proto.repository_pb2 import NamedRepository, SignedRequest
-from curve_py.sources.backup import BackupSource
-from curve_py.sources.images import inspect_image, open_image
+from curve_py.transfers.sources.backup import BackupSource
+from curve_py.transfers.sources.images import inspect_image, open_image
 
 pytestmark = pytest.mark.system
 

@@ -6,8 +6,8 @@ import pytest
 
 from curve_py.backup.parallel import Throttle
 from curve_py.errors import BusyError
-from curve_py.jobs import stalls
-from curve_py.jobs.stalls import Turns, Watch
+from curve_py.transfers.jobs import stalls
+from curve_py.transfers.jobs.stalls import Turns, Watch
 
 
 def test_stalled_jobs_hold_no_turn_and_bar_only_their_like(monkeypatch):

@@ -13,12 +13,12 @@ from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.repository import MARKER
 from curve_py.backup.unreadable import SuspectError, UnreadableError
 from curve_py.errors import CorruptError, CurveIoError, HostDeniedError, UnavailableError
-from curve_py.jobs.stalls import Turns
-from curve_py.mirror.store import MirrorStore
+from curve_py.programs.worker.backups import BackupJob
 from curve_py.proto import transfer_pb2 as pb
-from curve_py.sources.backup import BackupSource
-from curve_py.sources.images import inspect_image, open_image
-from curve_py.worker.backups import BackupJob
+from curve_py.transfers.jobs.stalls import Turns
+from curve_py.transfers.mirror.store import MirrorStore
+from curve_py.transfers.sources.backup import BackupSource
+from curve_py.transfers.sources.images import inspect_image, open_image
 
 TRIES = 2 * unreadable._FAILURES_MIN
 

@@ -16,15 +16,15 @@ import pytest
 import typer
 from harness.paths import ROOT
 
+from curve_py.base.launch import launch
+from curve_py.base.native_errors import native_error
+from curve_py.base.version import VERSION
 from curve_py.cli import tree
 from curve_py.cli.main import main
 from curve_py.client import Cluster
 from curve_py.errors import ConfigError
 from curve_py.host import doctor
-from curve_py.launch import launch
-from curve_py.native_errors import native_error
 from curve_py.service.config import ServiceSettings, load_settings
-from curve_py.version import VERSION
 
 VERBS = [[verb] for verb in tree._Root.verbs] + [
     [group, verb] for group, made in tree._GROUPS.items() for verb in made.info.cls.verbs
@@ -113,7 +113,7 @@ def test_an_interrupt_is_quiet_while_modules_load(tmp_path: Path) -> None:
     program = (
         # A test run that a shell put in the background inherits an ignored SIGINT.
         "import signal; signal.signal(signal.SIGINT, signal.default_int_handler);"
-        "from curve_py.launch import load; load('interrupted')"
+        "from curve_py.base.launch import load; load('interrupted')"
     )
     environment = {**os.environ, "PYTHONPATH": str(tmp_path)}
     done = subprocess.run(

@@ -9,9 +9,9 @@ from curve_py.cli import typed_values
 from curve_py.cli.main import main
 from curve_py.cli.tables import PROPERTIES, table_lines
 from curve_py.cli.tree import app
-from curve_py.durations import parse_duration
 from curve_py.errors import InvalidError
-from curve_py.sizes import grown_size, parse_rate, parse_size
+from curve_py.parsing.durations import parse_duration
+from curve_py.parsing.sizes import grown_size, parse_rate, parse_size
 
 ROOT = typer.main.get_command(app)
 NO_NOUNS = {"security", "scrub", "store", "bench", "node", "internal"}  # they have no instances

@@ -24,10 +24,10 @@ from curve_py.cli.idle_options import MAY_BE_EMPTY
 from curve_py.cli.main import main
 from curve_py.cli.tree import app
 from curve_py.errors import ConfigError
-from curve_py.gateway.settings import GatewaySettings
+from curve_py.programs.gateway.settings import GatewaySettings
+from curve_py.programs.worker.settings import WorkerSettings
 from curve_py.service.config import load_settings
 from curve_py.service.tokens import issue_token
-from curve_py.worker.settings import WorkerSettings
 from metaserver.entrypoints.rest.app import openapi_document
 from metaserver.entrypoints.settings import MetaserverSettings
 from node_agent.settings import AgentSettings

@@ -2,11 +2,11 @@
 
 import pytest
 
+from curve_py.base.features import feature_names
 from curve_py.cli.chunkserver.names import Names
 from curve_py.cli.feature.lines import feature_lines
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import UnavailableError
-from curve_py.features import feature_names
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.features import feature_states
 from curve_py.rules.health.survey import Survey

@@ -9,8 +9,8 @@ import pytest
 
 from curve_py.cli.nvme_options import access_of
 from curve_py.errors import InvalidError
-from curve_py.export_control.exports import parse_nvme_address
-from curve_py.nvme import read_key
+from curve_py.local.exports.exports import parse_nvme_address
+from curve_py.records.nvme import read_key
 
 SECRET = bytes(range(32))
 ENCODED = base64.b64encode(SECRET + zlib.crc32(SECRET).to_bytes(4, "little")).decode()

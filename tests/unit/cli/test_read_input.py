@@ -7,17 +7,16 @@ import pytest
 import typer.main
 from lightkube.resources.core_v1 import Secret
 
-from csi_driver.operator.main import main as operator_main
-from csi_driver.operator.security import secret_items
 from csi_driver.request.backup_parameters import credentials_of
-from curve_py import nvme
 from curve_py.backup.keys import new_key, parse_key
+from curve_py.base.types import LABELS_MAX
 from curve_py.cli.idle_options import IDLE, KEYED
 from curve_py.cli.questions import QUESTIONS
 from curve_py.cli.tree import app
 from curve_py.cli.typed_values import reading_of
 from curve_py.client.policies.options import request_of
 from curve_py.errors import InvalidError
+from curve_py.records import nvme
 from curve_py.rules.labels import (
     contradiction,
     holds,
@@ -25,7 +24,8 @@ from curve_py.rules.labels import (
     parse_labels,
     restored_labels,
 )
-from curve_py.types import LABELS_MAX
+from kube_operator.main import main as operator_main
+from kube_operator.security import secret_items
 
 ROOT = typer.main.get_command(app)
 

@@ -16,7 +16,7 @@ from curve_py.cli.main import main
 from curve_py.cli.task import list_tasks
 from curve_py.cli.task.words import format_seconds, progress_sentence, task_sentence
 from curve_py.client import Cluster
-from curve_py.discovery.directory import (
+from curve_py.client.discovery.directory import (
     ClusterDirectory,
     Description,
     LocalChunkserver,

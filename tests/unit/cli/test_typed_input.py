@@ -18,16 +18,16 @@ from csi_driver.request.parameters import parse_parameters
 from csi_driver.settings import CsiSettings
 from curve_py.access.credential import Credential
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.discovery.resolve import choose
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.resolve import choose
 from curve_py.errors import ConfigError, InvalidError
-from curve_py.export_control.exports import Export, Exports, parse_nbd_address
 from curve_py.local.elsewhere import directory_for
+from curve_py.local.exports.exports import Export, Exports, parse_nbd_address
 from curve_py.local.processes import console_script
+from curve_py.parsing.sizes import parse_sector_size, parse_size
 from curve_py.service.config import load_settings
 from curve_py.service.incarnation import INCARNATION_FILE, Incarnation
 from curve_py.service.secret import create_secret, load_secret
-from curve_py.sizes import parse_sector_size, parse_size
 from metaserver.entrypoints.settings import MetaserverSettings
 from node_agent.settings import AgentSettings
 

@@ -8,9 +8,9 @@ import pytest
 from curve_py.access.credential import Credential
 from curve_py.cli.main import main
 from curve_py.client import AsyncCluster, Cluster
-from curve_py.discovery.directory import ClusterDirectory, Description, LocalMetaserver
-from curve_py.discovery.host_layout import Layout
-from curve_py.discovery.resolve import acting_on, choose, resolve
+from curve_py.client.discovery.directory import ClusterDirectory, Description, LocalMetaserver
+from curve_py.client.discovery.host_layout import Layout
+from curve_py.client.discovery.resolve import acting_on, choose, resolve
 from curve_py.errors import ConfigError, InvalidError
 from curve_py.local import agent
 from curve_py.local.elsewhere import directory_for

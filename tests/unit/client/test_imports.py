@@ -11,10 +11,10 @@ from curve_py import client
 # Installed console scripts and running older metaservers name these.
 USED_BY_OLDER_PROGRAMS = {
     "curve_py.cli.main": ["main"],
-    "curve_py.export.script": ["main"],
-    "curve_py.gateway.script": ["main"],
-    "curve_py.worker.child": ["main"],
-    "curve_py.worker.script": ["main"],
+    "curve_py.programs.exporter.script": ["main"],
+    "curve_py.programs.gateway.script": ["main"],
+    "curve_py.programs.worker.child": ["main"],
+    "curve_py.programs.worker.script": ["main"],
 }
 
 
@@ -35,5 +35,10 @@ def test_the_library_has_exactly_the_classes_that_it_lists():
 def test_a_program_loads_one_kind_of_client_and_no_formats(name, unused):
     program = f"import sys; from curve_py.client import {name}; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-P", "-c", program], text=True)
-    for part in (unused, "curve_py.backup", "curve_py.jobs", "curve_py.sources"):
+    for part in (
+        unused,
+        "curve_py.backup",
+        "curve_py.transfers.jobs",
+        "curve_py.transfers.sources",
+    ):
         assert part not in loaded

@@ -18,13 +18,13 @@ from hypothesis import strategies as st
 from chunkserver import main as chunkserver_main
 from chunkserver.main import advertised_address
 from chunkserver.settings import ChunkserverSettings
-from curve_py import volume_map
 from curve_py.errors import ConfigError, CorruptError, CurveError, InvalidError
+from curve_py.parsing.sizes import format_size, parse_size
+from curve_py.records import volume_map
+from curve_py.records.volume_map import MapCopyset, MapStore, VolumeMap, crc32c
 from curve_py.service.config import load_settings
 from curve_py.service.secret import create_secret
 from curve_py.service.structured_log import JsonFormatter, NonBlockingHandler
-from curve_py.sizes import format_size, parse_size
-from curve_py.volume_map import MapCopyset, MapStore, VolumeMap, crc32c
 from metaserver.entrypoints import main as metaserver_main
 from metaserver.entrypoints.settings import MetaserverSettings
 

@@ -7,12 +7,12 @@ from harness.wait import eventually
 
 from curve_py.client import AttachMode
 from curve_py.client.core.attachment import attach_request
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.discovery.host_layout import Layout
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.host_layout import Layout
 from curve_py.errors import ConfigError
-from curve_py.gateway.settings import GatewaySettings
 from curve_py.host.record import HostRecord
 from curve_py.local.processes import Processes
+from curve_py.programs.gateway.settings import GatewaySettings
 from node_agent.settings import AgentSettings
 
 

@@ -13,8 +13,8 @@ from curve_py.bench import snapshots as bench
 from curve_py.cli.output import Output
 from curve_py.client.snapshots import diff as snapshot_diff
 from curve_py.client.snapshots.operations import SnapshotPages, split_name
-from curve_py.durations import SECONDS_MAX, format_duration, parse_duration
 from curve_py.errors import InvalidError
+from curve_py.parsing.durations import SECONDS_MAX, format_duration, parse_duration
 from curve_py.proto import snapshot_pb2 as pb
 
 SECTOR = 4096

@@ -22,7 +22,7 @@ from curve_py.client.core.native import READ, WRITE, VolumeNode, start_node
 from curve_py.client.core.volume import Volume
 from curve_py.errors import ClosedError, ConfigError, InvalidError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.volume_map import MapCopyset, MapStore, VolumeMap, encode
+from curve_py.records.volume_map import MapCopyset, MapStore, VolumeMap, encode
 
 SECRET = b"k" * 32
 

@@ -16,10 +16,10 @@ from csi_driver.controller.snapshots.listing import describe_snapshots
 from csi_driver.failures import CsiError, of_curve_error
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.request.handle import Handle, parse_handle
+from curve_py.base.types import volume_uuid
 from curve_py.errors import NoSpaceError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import snapshot_pb2
-from curve_py.types import volume_uuid
 
 pytestmark = pytest.mark.virtual_time
 

@@ -9,10 +9,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from curve_py.errors import ConflictError, CurveIoError, InvalidError, UnsupportedError
+from curve_py.linux.luks.cryptsetup import cryptsetup, need_program
+from curve_py.linux.luks.header import HEADER_BYTES, ensure_header
+from curve_py.linux.luks.passphrase import Passphrase, parse_passphrase, read_passphrase
 from curve_py.linux.programs import run_program
-from curve_py.luks.cryptsetup import cryptsetup, need_program
-from curve_py.luks.header import HEADER_BYTES, ensure_header
-from curve_py.luks.passphrase import Passphrase, parse_passphrase, read_passphrase
 
 KEY = Passphrase(b"open sesame\r\n")
 QUICK = ("--pbkdf=pbkdf2", "--pbkdf-force-iterations=1000")

@@ -15,10 +15,10 @@ from unittest.mock import Mock
 import httpx2
 import pytest
 
-from csi_driver.move_in import copier, trees
-from csi_driver.move_in.api import Api
-from csi_driver.move_in.copier_pod import CAPABILITIES, run_copier
 from curve_py.errors import CurveTimeoutError
+from kube_operator.move_in import copier, trees
+from kube_operator.move_in.api import Api
+from kube_operator.move_in.copier_pod import CAPABILITIES, run_copier
 
 # user::rw- user:1234:r-- group::r-- mask::r-- other::---
 ACL = struct.pack("<I" + "HHi" * 5, 2, 1, 6, -1, 2, 4, 1234, 4, 4, -1, 16, 4, -1, 32, 0, -1)

@@ -16,7 +16,7 @@ from csi_driver.node.nvme.paths import Gateway, PathChanges, Route, plan_paths
 from csi_driver.nvme_host import is_of_node, new_host_nqn, uuid_in
 from csi_driver.request.handle import Handle, Transport, parse_handle, parse_share_handle
 from csi_driver.request.parameters import parse_parameters
-from curve_py.nvme import parse_host_nqn
+from curve_py.records.nvme import parse_host_nqn
 
 UUID = "6a1c0f7e-0000-5000-8000-000000000001"
 FIRST, SECOND = Gateway("10.0.0.1", 4420), Gateway("fd00::2", 4420)

@@ -18,7 +18,7 @@ from csi_driver.request.mkfs_options import checked_mkfs_options, split_mkfs_opt
 from csi_driver.request.parameters import parse_parameters
 from csi_driver.request.volume_request import parse_request
 from csi_driver.settings import CsiSettings
-from curve_py.sizes import parse_size
+from curve_py.parsing.sizes import parse_size
 
 Mode = csi.VolumeCapability.AccessMode
 

@@ -15,10 +15,10 @@ from csi_driver.share_server.paths import SharePaths
 from csi_driver.share_server.record import ShareRecord
 from csi_driver.share_server.share import Share
 from csi_driver.share_server.shares import Shares
+from curve_py.base.supervisor import first_of
 from curve_py.errors import FencedError, UnavailableError
 from curve_py.proto import agent_pb2
 from curve_py.proto import share_pb2 as pb
-from curve_py.supervisor import first_of
 
 pytestmark = pytest.mark.virtual_time
 

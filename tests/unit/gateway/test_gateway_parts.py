@@ -5,9 +5,9 @@ import socket
 import pytest
 
 from curve_py.errors import ConfigError
-from curve_py.gateway.main import main
-from curve_py.gateway.settings import GatewaySettings
-from curve_py.gateway.stall_watch import STALL_SECONDS, StallWatch
+from curve_py.programs.gateway.main import main
+from curve_py.programs.gateway.settings import GatewaySettings
+from curve_py.programs.gateway.stall_watch import STALL_SECONDS, StallWatch
 from curve_py.service.config import load_settings
 
 

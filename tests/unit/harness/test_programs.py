@@ -13,7 +13,7 @@ from harness.programs.command_line import run_curve
 
 from curve_py.local.processes import console_script
 
-WAITS_FOR_INPUT = [sys.executable, "-P", "-m", "curve_py.worker.child"]
+WAITS_FOR_INPUT = [sys.executable, "-P", "-m", "curve_py.programs.worker.child"]
 
 
 @contextlib.contextmanager

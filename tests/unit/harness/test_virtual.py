@@ -6,7 +6,7 @@ import time
 import pytest
 from harness.virtual.simulation import run
 
-from curve_py import clock
+from curve_py.base import clock
 
 
 def test_threads_and_tasks_sleep_side_by_side_on_one_clock():

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from curve_py.worker import giving_way
-from curve_py.worker.giving_way import Pace, Resting
+from curve_py.programs.worker import giving_way
+from curve_py.programs.worker.giving_way import Pace, Resting
 
 
 def answers(*costs):

@@ -6,13 +6,13 @@ from types import SimpleNamespace
 import pytest
 from harness.wait import eventually
 
+from curve_py.base.types import BLOCK_BYTES
 from curve_py.errors import FencedError, UnavailableError
-from curve_py.jobs.loader import LoadJob
-from curve_py.jobs.runner import JobRunner
-from curve_py.jobs.stalls import Turns
 from curve_py.proto import transfer_pb2 as pb
-from curve_py.sources.file import open_file
-from curve_py.types import BLOCK_BYTES
+from curve_py.transfers.jobs.loader import LoadJob
+from curve_py.transfers.jobs.runner import JobRunner
+from curve_py.transfers.jobs.stalls import Turns
+from curve_py.transfers.sources.file import open_file
 
 
 class MemoryBase:
@@ -86,8 +86,8 @@ def problems_after(*answers):
 
 
 def test_a_worker_logs_an_outage_once_and_goes_on(caplog, monkeypatch):
-    monkeypatch.setattr("curve_py.jobs.runner._RETRY_SECONDS", 0)
-    caplog.set_level("INFO", "curve_py.jobs.runner")
+    monkeypatch.setattr("curve_py.transfers.jobs.runner._RETRY_SECONDS", 0)
+    caplog.set_level("INFO", "curve_py.transfers.jobs.runner")
     away = UnavailableError("No leader.")
     assert problems_after(away, away, pb.WorkerHeartbeatResponse()) == ["No leader."] * 2 + [""]
     assert caplog.messages.count("no answer from the metaservers") == 1

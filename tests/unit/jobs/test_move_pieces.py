@@ -6,8 +6,8 @@ import random
 
 import pytest
 
-from curve_py.types import CHUNK_BYTES, SECTOR_BYTES
-from curve_py.worker.move_pieces import Chunk, pieces_of
+from curve_py.base.types import CHUNK_BYTES, SECTOR_BYTES
+from curve_py.programs.worker.move_pieces import Chunk, pieces_of
 
 SECTORS = CHUNK_BYTES // SECTOR_BYTES
 ALL = (1 << SECTORS) - 1

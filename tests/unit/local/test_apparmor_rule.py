@@ -5,7 +5,7 @@ import subprocess
 import pytest
 from harness.paths import ROOT
 
-from curve_py.discovery.host_layout import Layout
+from curve_py.client.discovery.host_layout import Layout
 from curve_py.host.services import Services
 
 RULE = "/run/curve-exports/* rw,"

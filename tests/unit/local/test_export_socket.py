@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from curve_py.errors import ConflictError
-from curve_py.export_control.export_socket import remove_dead_socket
+from curve_py.local.exports.export_socket import remove_dead_socket
 
 
 @pytest.fixture
@@ -33,7 +33,7 @@ def on_each_pause(monkeypatch, action):
         action()
 
     monkeypatch.setattr(
-        "curve_py.clock.source", SimpleNamespace(sleep=sleep, monotonic=lambda: clock.now)
+        "curve_py.base.clock.source", SimpleNamespace(sleep=sleep, monotonic=lambda: clock.now)
     )
 
 

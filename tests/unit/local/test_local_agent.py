@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, UnsupportedError
-from curve_py.export_control.exports import Export, Exports
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import LocalCluster
+from curve_py.local.exports.exports import Export, Exports
 from curve_py.local.processes import AGENT, Processes
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service import memory

@@ -6,13 +6,13 @@ from dataclasses import replace
 import pytest
 from harness.models.metaserver_cluster import SECRET
 
+from curve_py.base.types import uuid_text
 from curve_py.client import Cluster
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveTimeoutError
 from curve_py.local.cluster import LocalCluster
 from curve_py.local.metaservers import LocalMetaservers
-from curve_py.types import uuid_text
-from curve_py.user_files import read_toml
+from curve_py.parsing.user_files import read_toml
 
 pytestmark = pytest.mark.virtual_time
 

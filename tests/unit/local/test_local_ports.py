@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import UnavailableError
 from curve_py.local import ports
 from curve_py.local.cluster import LocalCluster

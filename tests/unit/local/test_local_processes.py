@@ -15,11 +15,11 @@ from harness.wait import TEST_SECONDS, eventually
 
 from curve_py.cli.main import main
 from curve_py.cli.output import Output
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ConfigError, InvalidError, UnavailableError
-from curve_py.export_control.exports import Exports
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import LocalCluster
+from curve_py.local.exports.exports import Exports
 from curve_py.local.processes import Processes, console_script, stop_strays
 from curve_py.local.running import check_running
 

@@ -18,8 +18,8 @@ from curve_py.access.key import Key
 from curve_py.access.keyring import Adoption
 from curve_py.access.protection import check_protection, record_protection
 from curve_py.access.steps import new_keyring
-from curve_py.discovery.directory import ClusterDirectory
-from curve_py.discovery.origin import find_origin
+from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.origin import find_origin
 from curve_py.errors import ConfigError, ConflictError
 from curve_py.local import relocation
 from curve_py.local.agent import LocalAgent
@@ -27,9 +27,9 @@ from curve_py.local.cluster import LocalCluster
 from curve_py.local.processes import Processes, stop_strays
 from curve_py.local.relocation import check_may_stop, relocate
 from curve_py.local.share_server import LocalShareServer
+from curve_py.parsing.addresses import split_address
 from curve_py.proto.transfer_pb2 import TransferSecrets
 from curve_py.service.incarnation import read_incarnation
-from curve_py.volume_map import split_address
 from metaserver.adapters.sealing import seal, unseal
 
 STORE = "chunkserver-1"

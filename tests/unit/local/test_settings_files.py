@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from curve_py.diagnostics.redaction import Redactor
 from curve_py.errors import ConfigError
+from curve_py.host.diagnostics.redaction import Redactor
 from curve_py.host.moving import with_hosts
 from curve_py.local.settings_files import set_key, with_key, with_strings
 

@@ -7,13 +7,14 @@ from harness.models.metaserver_cluster import CLUSTER, SECRET
 from harness.releases import RELEASES
 from harness.wait import eventually_async
 
-from curve_py import clock
 from curve_py.access.token_names import BY_KEYRING
+from curve_py.base import clock
+from curve_py.base.features import STORE_FORMATS
+from curve_py.base.version import FLOOR_VERSION, VERSION
 from curve_py.client.core.calls import run_async
 from curve_py.client.members.features import enable_feature
 from curve_py.client.status import health
 from curve_py.errors import ConflictError, CurveError, InvalidError, UnauthenticatedError
-from curve_py.features import STORE_FORMATS
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.gateway_pb2 import GatewayHeartbeatRequest
 from curve_py.proto.join_pb2 import AdmitNodeRequest, IssueJoinTokenRequest
@@ -21,7 +22,6 @@ from curve_py.proto.keys_pb2 import EndTokenRequest
 from curve_py.proto.snapshot_pb2 import CloneVolumeRequest
 from curve_py.proto.transfer_pb2 import MoveVolumeRequest, ReadMetadataRequest
 from curve_py.service.joining import JoinToken
-from curve_py.version import FLOOR_VERSION, VERSION
 from metaserver.adapters import log_version
 from metaserver.domain import log_version as versions
 from metaserver.domain import machine

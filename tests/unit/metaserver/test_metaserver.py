@@ -13,7 +13,8 @@ import pytest
 from harness.models.metaserver_cluster import CLUSTER, WIDE_BYTES, Cluster
 from harness.wait import eventually_async
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import volume_uuid
 from curve_py.errors import (
     ConflictError,
     CorruptError,
@@ -28,7 +29,6 @@ from curve_py.errors import (
 )
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.health_pb2 import GetHealthRequest
-from curve_py.types import volume_uuid
 from metaserver.domain import machine
 from metaserver.domain.cluster import InitCluster
 from metaserver.domain.placement import place

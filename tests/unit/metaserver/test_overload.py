@@ -15,8 +15,8 @@ from harness.virtual import network
 from harness.virtual.clock import advance
 from harness.wait import eventually_async
 
-from curve_py import clock
-from curve_py.backoff import Backoff
+from curve_py.base import clock
+from curve_py.base.backoff import Backoff
 from curve_py.client.core.attachment import attach, attach_request
 from curve_py.client.core.calls import run_async
 from curve_py.client.core.map_watch import watch_map

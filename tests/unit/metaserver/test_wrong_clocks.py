@@ -9,14 +9,14 @@ from harness.models.metaserver_cluster import CLUSTER, SECRET, Cluster
 from harness.virtual import network
 from harness.virtual.clock import advance
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import uuid_text
 from curve_py.proto import health_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.common_pb2 import ServiceInstance
 from curve_py.rules.health.messages import health_report
 from curve_py.service.instance import Instance, Service
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.types import uuid_text
 from metaserver.service.clock_skews import ClockSkews
 from metaserver.service.clocks import last_jump
 

@@ -6,10 +6,10 @@ from dataclasses import replace
 from lightkube.resources.apps_v1 import StatefulSet
 from lightkube.resources.core_v1 import PersistentVolumeClaim, Pod
 
-from csi_driver.operator.node_life import life_of
-from csi_driver.operator.places import MACHINE, Place
-from csi_driver.operator.release import COMPONENT_LABEL
-from csi_driver.operator.servers.snapshot import Snapshot
+from kube_operator.node_life import life_of
+from kube_operator.places import MACHINE, Place
+from kube_operator.release import COMPONENT_LABEL
+from kube_operator.servers.snapshot import Snapshot
 
 NOW = 100_000.0
 

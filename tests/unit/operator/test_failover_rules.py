@@ -4,7 +4,7 @@ import pytest
 from lightkube.resources.coordination_v1 import Lease
 from lightkube.resources.core_v1 import Pod
 
-from csi_driver.operator.failover_rules import (
+from kube_operator.failover_rules import (
     OPT_OUT,
     Tenant,
     movable,
@@ -12,7 +12,7 @@ from csi_driver.operator.failover_rules import (
     pod_obstacle,
     renewed_at,
 )
-from csi_driver.operator.node_life import NodeState
+from kube_operator.node_life import NodeState
 
 FOR_EVER = {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute"}
 EVICTED = {"deletionTimestamp": "2027-01-01T00:00:00Z"}

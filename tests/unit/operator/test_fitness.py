@@ -6,12 +6,12 @@ import pytest
 from lightkube.models.core_v1 import PodSpec, Taint
 from lightkube.resources.core_v1 import PersistentVolumeClaim, Pod
 
-from csi_driver.operator import fitness, managed_nodes, node_probe
-from csi_driver.operator.fitness import Need, Plan, Verdict
-from csi_driver.operator.node_life import NodeState
-from csi_driver.operator.places import Place
-from csi_driver.operator.release import COMPONENT_LABEL
 from curve_py.errors import ConflictError
+from kube_operator import fitness, managed_nodes, node_probe
+from kube_operator.fitness import Need, Plan, Verdict
+from kube_operator.node_life import NodeState
+from kube_operator.places import Place
+from kube_operator.release import COMPONENT_LABEL
 
 PLAN = Plan("x", {}, [Need("metaservers", "servers", 3, PodSpec([]), True)])
 MICROK8S = "/var/snap/microk8s/common/var/lib/kubelet"

@@ -6,8 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness.wait import TEST_SECONDS, eventually
 
-from csi_driver.operator.founder import is_founder
-from csi_driver.operator.founding import HAS_LOG, ask_token, founders
+from kube_operator.founder import is_founder
+from kube_operator.founding import HAS_LOG, ask_token, founders
 
 
 @pytest.mark.parametrize(

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from csi_driver.operator.keyring_plan import Kept, Wanted, planned
 from curve_py.access import steps
 from curve_py.access.certificates import create_authority
 from curve_py.access.keyring import Adoption, Keyring, Step
+from kube_operator.keyring_plan import Kept, Wanted, planned
 
 UPGRADED = Kept(Keyring((bytes(32),), managed=True))
 NEW = Kept(replace(steps.new_keyring(), managed=True))

@@ -7,10 +7,10 @@ import pytest
 from lightkube import ApiError
 from unit.operator.world.api import Api, Objects, refusal
 
-from csi_driver.operator.lease import LEASE_SECONDS, OperatorLease
-from csi_driver.operator.release import Release
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import ConflictError
+from kube_operator.lease import LEASE_SECONDS, OperatorLease
+from kube_operator.release import Release
 
 
 class Time:

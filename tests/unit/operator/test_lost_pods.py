@@ -9,11 +9,11 @@ import pytest
 from lightkube.models.core_v1 import PodSpec, Volume
 from lightkube.resources.core_v1 import Node, Pod
 
-from csi_driver.operator import lost_pods
-from csi_driver.operator.lost_pods import OPT_OUT, QUIET_SECONDS, LostPods, next_round, obstacle
 from csi_driver.request.handle import Handle, ShareHandle
-from curve_py.chart import ENV_RELEASE
+from curve_py.base.chart import ENV_RELEASE
 from curve_py.proto.health_pb2 import DeviceTrouble
+from kube_operator import lost_pods
+from kube_operator.lost_pods import OPT_OUT, QUIET_SECONDS, LostPods, next_round, obstacle
 
 NOW = 1_800_000_000
 UUID = "6a1c0f7e-1111-5000-8000-000000000511"

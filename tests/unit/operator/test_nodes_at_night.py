@@ -7,10 +7,10 @@ from lightkube.models.core_v1 import PodSpec, Taint, Toleration
 from lightkube.resources.core_v1 import Node
 from unit.operator.scenes import NOW, place, scene
 
-from csi_driver.operator.auto_stores import AutoSet, free_nodes
-from csi_driver.operator.node_life import NodeState, admits, state_of
-from csi_driver.operator.servers.planner import make_plan
-from csi_driver.operator.servers.snapshot import Leader
+from kube_operator.auto_stores import AutoSet, free_nodes
+from kube_operator.node_life import NodeState, admits, state_of
+from kube_operator.servers.planner import make_plan
+from kube_operator.servers.snapshot import Leader
 
 
 @pytest.mark.parametrize(

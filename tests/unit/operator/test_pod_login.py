@@ -7,7 +7,7 @@ import pytest
 from curve_py.access.credential import Credential
 from curve_py.access.files import read_file, write_file
 from curve_py.access.key import Key
-from curve_py.login.pod import Login
+from curve_py.client.login.pod import Login
 
 KEY = Key("kubernetes:node/a", bytes(32), "old CA")
 

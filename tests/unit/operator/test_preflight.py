@@ -7,12 +7,12 @@ from lightkube.models.core_v1 import PodSpec
 from lightkube.models.meta_v1 import ObjectMeta, OwnerReference
 from lightkube.resources.core_v1 import Pod
 
-from csi_driver.operator.fitness import Need, Plan
-from csi_driver.operator.node_checks import NodeChecks
-from csi_driver.operator.node_life import NodeState
-from csi_driver.operator.preflight import preflight
-from csi_driver.operator.release import COMPONENT_LABEL, Release
 from curve_py.errors import ConfigError
+from kube_operator.fitness import Need, Plan
+from kube_operator.node_checks import NodeChecks
+from kube_operator.node_life import NodeState
+from kube_operator.preflight import preflight
+from kube_operator.release import COMPONENT_LABEL, Release
 
 
 def pod(name, component, owner="job"):
@@ -31,7 +31,7 @@ def test_a_refusal_deletes_its_unfinished_checks_and_earlier_attempts(monkeypatc
     api = Mock(list=listed)
     monkeypatch.setattr(Release, "nodes", lambda _: {"a": NodeState()})
     monkeypatch.setattr(NodeChecks, "tend", lambda *_: {})  # No check finishes.
-    monkeypatch.setattr("csi_driver.operator.preflight._SECONDS_MAX", 0)
+    monkeypatch.setattr("kube_operator.preflight._SECONDS_MAX", 0)
     plan = Plan("x", {"containers": []}, [Need("metaservers", "servers", 3, PodSpec([]), True)])
     with pytest.raises(ConfigError, match="need 3"):
         preflight(Release(api, "storage", "curve", "", 0), plan, "own", [], True)

@@ -8,10 +8,12 @@ from lightkube.models.core_v1 import PodSpec, Taint
 from lightkube.resources.core_v1 import Node, PersistentVolume, PersistentVolumeClaim
 from unit.operator.scenes import NOW, place, scene, uid_of
 
-from csi_driver.operator.auto_stores import AutoSet, free_nodes
-from csi_driver.operator.claim_growth import ClaimGrowth
-from csi_driver.operator.node_life import SURGE_SECONDS, Life, NodeState, life_of, state_of
-from csi_driver.operator.places import (
+from curve_py.base import clock
+from curve_py.client.members.operations import ListedMetaserver
+from kube_operator.auto_stores import AutoSet, free_nodes
+from kube_operator.claim_growth import ClaimGrowth
+from kube_operator.node_life import SURGE_SECONDS, Life, NodeState, life_of, state_of
+from kube_operator.places import (
     BOOT,
     GROWTH,
     HANDS_OVER,
@@ -24,12 +26,10 @@ from csi_driver.operator.places import (
     Place,
     is_tied_to,
 )
-from csi_driver.operator.servers.keeper import Keeper
-from csi_driver.operator.servers.plan import Do, Plan
-from csi_driver.operator.servers.planner import _overdue, make_plan
-from csi_driver.operator.servers.snapshot import Fate, Leader
-from curve_py import clock
-from curve_py.client.members.operations import ListedMetaserver
+from kube_operator.servers.keeper import Keeper
+from kube_operator.servers.plan import Do, Plan
+from kube_operator.servers.planner import _overdue, make_plan
+from kube_operator.servers.snapshot import Fate, Leader
 
 SERVING, CORDONED = NodeState(machine="old"), NodeState(is_cordoned=True)
 UNKNOWN = NodeState(ready="Unknown")

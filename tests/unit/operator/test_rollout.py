@@ -5,13 +5,13 @@ from dataclasses import replace
 import pytest
 from unit.operator.scenes import NOW, place, scene
 
-from csi_driver.operator.node_life import NodeState
-from csi_driver.operator.places import MAY_STOP, STORE
-from csi_driver.operator.servers.planner import EVICTION_SECONDS, make_plan
-from csi_driver.operator.servers.snapshot import Leader
 from curve_py.client.members.operations import ListedMetaserver
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.chunkservers import chunkserver_info
+from kube_operator.node_life import NodeState
+from kube_operator.places import MAY_STOP, STORE
+from kube_operator.servers.planner import EVICTION_SECONDS, make_plan
+from kube_operator.servers.snapshot import Leader
 
 UP = chunkserver_info(pb.Chunkserver(state=pb.CHUNKSERVER_STATE_UP))
 

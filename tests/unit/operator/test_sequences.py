@@ -11,12 +11,12 @@ import pytest
 from unit.operator.world import events
 from unit.operator.world.world import Setting, World
 
-from csi_driver.operator.servers import planner
-from csi_driver.operator.servers.executor import Executor
-from csi_driver.operator.servers.leader import Metaservers
-from csi_driver.operator.servers.snapshot import Snapshot
-from csi_driver.operator.servers.stores import Stores
-from curve_py import clock
+from curve_py.base import clock
+from kube_operator.servers import planner
+from kube_operator.servers.executor import Executor
+from kube_operator.servers.leader import Metaservers
+from kube_operator.servers.snapshot import Snapshot
+from kube_operator.servers.stores import Stores
 
 SEEDS = [int(each) for each in os.environ.get("OPERATOR_SEEDS", "").split()] or [
     *range(20),

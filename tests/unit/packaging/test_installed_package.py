@@ -11,9 +11,9 @@ from pathlib import PurePosixPath
 import pytest
 from harness.paths import ROOT
 
-from curve_py.version import VERSION
+from curve_py.base.version import VERSION
 
-PACKAGES = {"curve_py", "metaserver", "chunkserver", "csi_driver", "node_agent"}
+PACKAGES = {"curve_py", "metaserver", "chunkserver", "csi_driver", "kube_operator", "node_agent"}
 SCRIPTS = {
     "curve",
     "curve-metaserver",

@@ -46,7 +46,7 @@ class Clock:
 @pytest.fixture
 def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
     clock = Clock()
-    monkeypatch.setattr("curve_py.clock.now_ms", clock)
+    monkeypatch.setattr("curve_py.base.clock.now_ms", clock)
     return clock
 
 

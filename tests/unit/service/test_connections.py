@@ -12,12 +12,12 @@ import pytest
 
 from curve_py.client.agent import AsyncAgentClient
 from curve_py.errors import CurveError, UnavailableError
+from curve_py.parsing.addresses import split_address
 from curve_py.proto import agent_pb2, meta_pb2
 from curve_py.proto.agent_pb2_grpc import NodeAgentServicer, add_NodeAgentServicer_to_server
 from curve_py.proto.meta_pb2_grpc import MetaServiceServicer, add_MetaServiceServicer_to_server
 from curve_py.service.meta_client import AsyncMetaClient, MetaClient
 from curve_py.service.server import listen, make_server
-from curve_py.volume_map import split_address
 
 SECRET = b"s" * 32
 SET_UP_SECONDS = 0.6

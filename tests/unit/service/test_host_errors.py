@@ -12,9 +12,9 @@ import sys
 
 import pytest
 
+from curve_py.base.host_errors import explain, host_error
+from curve_py.base.native_errors import native_error
 from curve_py.errors import ConfigError, CurveIoError, HostDeniedError, HostExhaustedError
-from curve_py.host_errors import explain, host_error
-from curve_py.native_errors import native_error
 from curve_py.service.server import listen, listen_unix, make_server
 
 

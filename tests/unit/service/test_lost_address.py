@@ -6,10 +6,10 @@ import os
 
 import pytest
 
+from curve_py.base.native_errors import native_error
 from curve_py.cli.node import doctor
 from curve_py.errors import ConfigError
 from curve_py.host.lost_addresses import with_lost_addresses
-from curve_py.native_errors import native_error
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.diagnosis import diagnose, unknown
 from curve_py.rules.health.findings import report_of

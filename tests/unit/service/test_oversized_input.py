@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from chunkserver.settings import ChunkserverSettings
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import TEXT_CHARACTERS_MAX, ConfigError, CurveError, InvalidError
-from curve_py.export_control.vhost_user_record import VhostUserRecord
+from curve_py.local.exports.vhost_user_record import VhostUserRecord
+from curve_py.parsing.sizes import parse_size
+from curve_py.parsing.user_files import DEPTH_MAX, read_json, read_toml
 from curve_py.service.config import load_settings
-from curve_py.sizes import parse_size
-from curve_py.user_files import DEPTH_MAX, read_json, read_toml
 
 DEEP_TOML = {
     "arrays": "log_level = " + "[" * 5000 + "]" * 5000,

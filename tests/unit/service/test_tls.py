@@ -23,6 +23,7 @@ from curve_py.access.keyring import Adoption, Keyring
 from curve_py.access.server_name import SERVER_NAME
 from curve_py.client.access.keys import public_half
 from curve_py.errors import ForbiddenError, UnauthenticatedError, UnavailableError
+from curve_py.parsing.addresses import split_address
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.meta_pb2 import Volume
 from curve_py.proto.meta_pb2_grpc import (
@@ -37,7 +38,6 @@ from curve_py.service.connection_options import OWN_CONNECTION
 from curve_py.service.http import Health, HttpPort
 from curve_py.service.rpc_errors import from_rpc_error
 from curve_py.service.server import listen, make_server
-from curve_py.volume_map import split_address
 
 GET = "/curve.v1.MetaService/GetVolume"
 STRICT = steps.new_keyring()

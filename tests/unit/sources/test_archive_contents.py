@@ -20,8 +20,8 @@ from pathlib import Path
 import pytest
 
 from curve_py.errors import CorruptError, InvalidError
-from curve_py.sources import ova
-from curve_py.sources.images import Following, prepare_image
+from curve_py.transfers.sources import ova
+from curve_py.transfers.sources.images import Following, prepare_image
 
 Files = dict[str, bytes]
 Load = Callable[[Files], bytes]

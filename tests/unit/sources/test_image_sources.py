@@ -34,7 +34,7 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
-from curve_py.sources.images import Following, inspect_image, open_image, prepare_image
+from curve_py.transfers.sources.images import Following, inspect_image, open_image, prepare_image
 
 both_formats = pytest.mark.parametrize("name", ["disk.raw", "disk.qcow2"])
 FAR = 8 * MIB  # data that opening an image does not read
@@ -413,7 +413,7 @@ def test_a_killed_reader_leaves_nothing_behind(tmp_path):
     write_image(path := tmp_path / "disk.qcow2")
     (scratch := tmp_path / ("long" * 40)).mkdir()
     script = (
-        "from curve_py.sources.images import *\n"
+        "from curve_py.transfers.sources.images import *\n"
         f"with prepare_image({str(path)!r}) as i: disk = i.open(); disk.read(0, 1); input('!')"
     )
     with subprocess.Popen(

@@ -14,7 +14,7 @@ import pytest
 from harness.image_server import MIB, ImageServer, plain_server, qemu_img, write_image
 
 from curve_py.errors import CorruptError, InvalidError
-from curve_py.sources.images import inspect_image, prepare_image
+from curve_py.transfers.sources.images import inspect_image, prepare_image
 
 DISK = Path("disk")
 GPT = r"printf 'label: gpt\n,8M\n,\n' | sfdisk -q disk"

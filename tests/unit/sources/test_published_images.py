@@ -22,8 +22,8 @@ import pytest
 from harness.image_server import MIB, ImageServer, plain_server
 
 from curve_py.errors import CorruptError, InvalidError
-from curve_py.sources.archives import MEMBERS_MAX
-from curve_py.sources.images import inspect_image, prepare_image
+from curve_py.transfers.sources.archives import MEMBERS_MAX
+from curve_py.transfers.sources.images import inspect_image, prepare_image
 
 QCOW2 = "qemu-img convert -O qcow2 disk.raw"
 VMDK = "qemu-img convert -O vmdk -o subformat=streamOptimized disk.raw"

@@ -61,7 +61,7 @@ class Clone:
         self.edit("tools/test-slow-stages.sh", STAGES)
         self.edit(".gitignore", "/build/\n__pycache__/\n")
         self.edit("tests/in-ci.txt", "")
-        self.edit("curve_py/version.py", 'VERSION = "0.7.0"\n')
+        self.edit("curve_py/base/version.py", 'VERSION = "0.7.0"\n')
         for name in FILES.split():
             self.edit(name, "first\n")
         self.environment = {"PATH": os.environ["PATH"], "NOTES": str(directory)}
@@ -183,7 +183,7 @@ def test_a_release_requires_each_part_on_the_code_that_matters_to_it(clone):
     clone.pass_all()
     clone.change("fuzz", has_passed=False)
     assert clone.required() == {"fuzz"}
-    (clone.root / "curve_py/version.py").write_text('VERSION = "0.8.0"\n')
+    (clone.root / "curve_py/base/version.py").write_text('VERSION = "0.8.0"\n')
     clone.commit()
     assert clone.required() == everything - FINAL_NATIVE
 

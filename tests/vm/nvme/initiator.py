@@ -16,7 +16,7 @@ from typing import Any
 from vm.common import programs
 from vm.common.remote import Remote, eventually_in_guest
 
-from curve_py.nvme import RECONNECT_OPTIONS
+from curve_py.records.nvme import RECONNECT_OPTIONS
 
 HOST_ID = "7c0e3d52-94b1-4f0a-8a55-2f6d1b9c4e01"
 HOST_NQN = f"nqn.2014-08.org.nvmexpress:uuid:{HOST_ID}"

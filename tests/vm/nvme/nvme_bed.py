@@ -15,7 +15,7 @@ from vm.common.guest_bed import HOST, PROGRAMS, Node, is_up
 from vm.common.remote import Remote, eventually_in_guest
 from vm.nvme.initiator import Target
 
-from curve_py.nvme import subsystem_nqn
+from curve_py.records.nvme import subsystem_nqn
 
 NVME_PORT = 4420
 VOLUME_BYTES = 512 << 20

@@ -10,7 +10,7 @@ from vm.nvme.initiator import KEEP_ALIVE_SECONDS, MIB
 from vm.nvme.nvme_bed import VOLUME_BYTES
 from vm.nvme.verified_fio import write_through
 
-from curve_py.nvme import subsystem_nqn
+from curve_py.records.nvme import subsystem_nqn
 
 
 def test_the_disk_is_listed_and_identified(bed, volume, host, disk):

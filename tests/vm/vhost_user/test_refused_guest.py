@@ -17,8 +17,8 @@ from harness.cluster import RunningCluster
 from harness.wait import eventually
 from vm.machines.machine import SECONDS, Machine, memory_size
 
-from curve_py.export_control.vhost_user_exports import VhostUserExports
-from curve_py.export_control.vhost_user_record import VhostUserRecord
+from curve_py.local.exports.vhost_user_exports import VhostUserExports
+from curve_py.local.exports.vhost_user_record import VhostUserRecord
 
 pytestmark = [
     pytest.mark.timeout(900, method="signal"),

@@ -17,7 +17,7 @@ from harness.wait import eventually
 from prometheus_client.parser import text_string_to_metric_families
 from vm.machines.machine import Machine, memory_size
 
-from curve_py.export_control.vhost_user_exports import VhostUserExports
+from curve_py.local.exports.vhost_user_exports import VhostUserExports
 
 pytestmark = [
     pytest.mark.timeout(900, method="signal"),

@@ -17,8 +17,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from csi_driver.proto import csi_pb2 as csi
+from curve_py.base.types import CHUNK_BYTES, REGION_CHUNKS
 from curve_py.service.callers import Caller, caller
-from curve_py.types import CHUNK_BYTES, REGION_CHUNKS
 from metaserver.domain import machine
 from metaserver.domain.codec import encode_command
 from metaserver.domain.results import Refusal

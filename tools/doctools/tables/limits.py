@@ -5,10 +5,11 @@ from __future__ import annotations
 from itertools import groupby
 from unittest.mock import Mock
 
-from curve_py import nvme, qos, types
+from curve_py.base import types
+from curve_py.base.types import LABELS_CHARACTERS_MAX, LABELS_MAX
+from curve_py.parsing.sizes import format_size
+from curve_py.records import nvme, qos
 from curve_py.rules.pool_settings import DISK_CLASS_CHARACTERS_MAX
-from curve_py.sizes import format_size
-from curve_py.types import LABELS_CHARACTERS_MAX, LABELS_MAX
 from metaserver.domain.limits import (
     MAINTENANCE_SECONDS_MAX,
     OVERCOMMIT_PERCENT_MAX,

@@ -5,8 +5,8 @@ from __future__ import annotations
 from chunkserver import metrics as chunkserver
 from csi_driver.node import upkeep
 from csi_driver.share_server import metrics as share_server
-from curve_py.export import metrics as export_metrics
-from curve_py.gateway import metrics as gateway
+from curve_py.programs.exporter import metrics as export_metrics
+from curve_py.programs.gateway import metrics as gateway
 from curve_py.service import rpc_metrics, volume_metrics
 from metaserver.entrypoints import metrics as metaserver
 from metaserver.features.gateways import metrics as gateway_metrics

@@ -13,7 +13,9 @@ from chunkserver.settings import ChunkserverSettings
 from chunkserver.store_options import Count, StoreOptions
 from csi_driver.settings import CsiSettings
 from csi_driver.share_server.settings import ShareServerSettings
-from curve_py.gateway.settings import GatewaySettings
+from curve_py.parsing.sizes import format_size
+from curve_py.programs.gateway.settings import GatewaySettings
+from curve_py.programs.worker.settings import WorkerSettings
 from curve_py.service.config import (
     Address,
     Addresses,
@@ -26,8 +28,6 @@ from curve_py.service.config import (
     UserPath,
     Uuid,
 )
-from curve_py.sizes import format_size
-from curve_py.worker.settings import WorkerSettings
 from metaserver.entrypoints.settings import MemberSettings, MetaserverSettings
 from node_agent.settings import AgentSettings, ReadAhead
 

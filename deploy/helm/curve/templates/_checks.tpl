@@ -1,5 +1,5 @@
 {{/*
-The checks of the nodes. csi_driver/operator/node_checks.py runs them, first in the Job of preflight.yaml and
+The checks of the nodes. kube_operator/node_checks.py runs them, first in the Job of preflight.yaml and
 then in the operator. A role is `servers` (all unprivileged users of io_uring), `agent` or `plugin`.
 */}}
 

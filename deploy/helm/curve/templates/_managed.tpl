@@ -1,6 +1,6 @@
 {{/*
 Refuses to put data on the disks of nodes that a provider replaces. The operator decides the same where a
-template cannot look (csi_driver/operator/managed_nodes.py); tests/deploy/test_checks.py holds the lists equal.
+template cannot look (kube_operator/managed_nodes.py); tests/deploy/test_checks.py holds the lists equal.
 */}}
 
 {{- define "curve.managers" -}}

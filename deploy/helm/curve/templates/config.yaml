@@ -1,4 +1,4 @@
-{{- /* The operator knows by the exit code that the claim is empty (csi_driver/operator/places.py). */ -}}
+{{- /* The operator knows by the exit code that the claim is empty (kube_operator/places.py). */ -}}
 {{- define "curve.awaitPermit" -}}
 trap 'exit 143' TERM
 tries=0

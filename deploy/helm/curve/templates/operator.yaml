@@ -17,7 +17,7 @@
 {{- $replacesPods := .Values.operator.replacePods }}
 {{- if not (kindIs "bool" $replacesPods) }}{{ $replacesPods = $failover }}{{ end }}
 # Keeps the keyring, provisions host directories, lets the cluster form once, restarts the servers
-# after an upgrade, guards drains and releases the Pods of dead nodes (csi_driver/operator).
+# after an upgrade, guards drains and releases the Pods of dead nodes (kube_operator).
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -26,7 +26,7 @@ metadata:
   labels: {{- include "curve.labels" . | nindent 4 }}
 spec:
   replicas: 1
-  # The new operator stops the old one before it acts (csi_driver/operator/predecessors.py).
+  # The new operator stops the old one before it acts (kube_operator/predecessors.py).
   strategy: { type: RollingUpdate, rollingUpdate: { maxSurge: 1, maxUnavailable: 0 } }
   progressDeadlineSeconds: 86400   # It is ready only when the last server has restarted.
   selector:

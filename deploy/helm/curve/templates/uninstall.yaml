@@ -3,7 +3,7 @@ Makes `helm uninstall` refuse while claims are in use. Helm begins by deleting t
 the API server denies that while the driver has a VolumeAttachment. A Job would need a working image, only Helm's newer
 versions print its output, and its failure leaves the release in the state `uninstalling`, in which Helm refuses upgrades.
 
-The operator creates that object (csi_driver/operator/uninstall_guard.py). If it has not, Helm is denied the deletion of its own.
+The operator creates that object (kube_operator/uninstall_guard.py). If it has not, Helm is denied the deletion of its own.
 The policy relies on the API server's Node authorizer, which keeps the cache of attachments current between installations.
 */}}
 {{- with include "curve.uninstallGuard" . }}

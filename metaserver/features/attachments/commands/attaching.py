@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from typing import Any, Self
 
 from curve_py.access.key import Role
-from curve_py.command_text import command_text
-from curve_py.sizes import is_exact_size
+from curve_py.base.command_text import command_text
+from curve_py.parsing.sizes import is_exact_size
 from metaserver.domain import fates, mirrors
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, joined, volume_name

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from curve_py.types import ENCRYPTED_LABEL
+from curve_py.base.types import ENCRYPTED_LABEL
 from metaserver.domain import fates
 from metaserver.domain.command import Command, handles
 from metaserver.domain.key_scope import check_writer

@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from curve_py.access.key import Role
-from curve_py.command_text import command_text
-from curve_py.types import NODE_CHARACTERS_MAX
+from curve_py.base.command_text import command_text
+from curve_py.base.types import NODE_CHARACTERS_MAX
 from metaserver.domain import fates
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text

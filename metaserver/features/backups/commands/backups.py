@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from metaserver.domain import fates, schedules, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, schedule_text

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from curve_py.sizes import format_size
-from curve_py.types import uuid_text
+from curve_py.base.types import uuid_text
+from curve_py.parsing.sizes import format_size
 from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, store_names

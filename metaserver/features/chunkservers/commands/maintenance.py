@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 
-from curve_py.types import copyset_text
+from curve_py.base.types import copyset_text
 from metaserver.domain import fates
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import TIME_WAS_OVER, Text, store_names

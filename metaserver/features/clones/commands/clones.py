@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from curve_py.command_text import command_text
-from curve_py.types import CHUNK_BYTES
+from curve_py.base.command_text import command_text
+from curve_py.base.types import CHUNK_BYTES
 from metaserver.domain import fates, mirrors, quotas, schedules
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.data_loss import inherited_loss

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, replace
 
-from curve_py.types import CHUNK_BYTES
+from curve_py.base.types import CHUNK_BYTES
 from metaserver.domain import fates, transfers
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import joined

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from curve_py.command_text import command_text
-from curve_py.nvme import HOSTS_MAX
+from curve_py.base.command_text import command_text
+from curve_py.records.nvme import HOSTS_MAX
 from metaserver.domain import fates
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import joined, prefixed

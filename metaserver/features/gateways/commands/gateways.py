@@ -10,9 +10,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from curve_py.addresses import is_loopback
-from curve_py.chart import by_place
-from curve_py.nvme import SLOTS
+from curve_py.base.chart import by_place
+from curve_py.parsing.addresses import is_loopback
+from curve_py.records.nvme import SLOTS
 from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text

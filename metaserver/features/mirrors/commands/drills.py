@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass
 
-from curve_py.types import SHARE_PORTS
+from curve_py.base.types import SHARE_PORTS
 from metaserver.domain import fates, mirrors, quotas
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text

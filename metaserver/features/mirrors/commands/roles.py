@@ -10,9 +10,9 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import NoReturn
 
-from curve_py.command_text import command_text
-from curve_py.durations import format_duration
-from curve_py.types import MIRROR_EVERY_SECONDS_DEFAULT, MIRROR_VOLUMES_MAX, MIRRORS_MAX
+from curve_py.base.command_text import command_text
+from curve_py.base.types import MIRROR_EVERY_SECONDS_DEFAULT, MIRROR_VOLUMES_MAX, MIRRORS_MAX
+from curve_py.parsing.durations import format_duration
 from metaserver.domain import fates, mirrors, schedules, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, joined, volume_name

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from curve_py.sizes import is_exact_size, round_to_sectors
-from curve_py.types import MIRROR_VOLUMES_MAX, SECTOR_BYTES, SMALL_SECTOR_BYTES
+from curve_py.base.types import MIRROR_VOLUMES_MAX, SECTOR_BYTES, SMALL_SECTOR_BYTES
+from curve_py.parsing.sizes import is_exact_size, round_to_sectors
 from metaserver.domain import fates, mirrors, quotas, schedules
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from curve_py.command_text import command_text
-from curve_py.durations import format_duration
+from curve_py.base.command_text import command_text
+from curve_py.parsing.durations import format_duration
 from metaserver.domain import fates, policies, schedules
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, backups_text, joined

@@ -9,7 +9,7 @@ from __future__ import annotations
 import random
 from collections.abc import Collection, Mapping
 
-from curve_py.types import copyset_text
+from curve_py.base.types import copyset_text
 from metaserver.domain.disks import count_disks, on_found_disks
 from metaserver.domain.health_view import HealthView, StoreState
 from metaserver.domain.tables import Tables

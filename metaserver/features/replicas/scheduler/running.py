@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from curve_py.sizes import format_size
+from curve_py.parsing.sizes import format_size
 from metaserver.features.chunkservers.records import ChunkserverLife
 from metaserver.features.replicas.commands import CancelMove
 from metaserver.features.replicas.records import Move, MoveReason, MoveStep

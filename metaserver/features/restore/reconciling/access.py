@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Set
 from dataclasses import replace
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from metaserver.domain.key_scope import has_lost_pool
 from metaserver.domain.limits import TRASH_SECONDS_MAX
 from metaserver.domain.reach import reached_copysets

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Set
 from dataclasses import replace
 
-from curve_py.command_text import command_text
-from curve_py.sizes import format_size
+from curve_py.base.command_text import command_text
+from curve_py.parsing.sizes import format_size
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState

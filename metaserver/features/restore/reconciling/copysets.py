@@ -11,8 +11,8 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from curve_py.command_text import command_text
-from curve_py.types import copyset_text, uuid_text
+from curve_py.base.command_text import command_text
+from curve_py.base.types import copyset_text, uuid_text
 from metaserver.domain.placement import count_domains
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState

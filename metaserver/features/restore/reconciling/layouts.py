@@ -17,8 +17,8 @@ from functools import cached_property
 from itertools import chain, islice
 from itertools import count as naturals
 
+from curve_py.base.types import CHUNK_BYTES, REGION_CHUNKS, STRIPE_COUNT_MAX
 from curve_py.rules.placement import copyset_index, region_of
-from curve_py.types import CHUNK_BYTES, REGION_CHUNKS, STRIPE_COUNT_MAX
 from metaserver.domain.survey import NEW_LAYER_BIT, Survey
 from metaserver.features.pools.records import Pool
 from metaserver.features.snapshots.commands.image_copies import COPY_PLACEMENTS

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict, replace
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
+from curve_py.base.types import SECTOR_BYTES
+from curve_py.parsing.sizes import format_size
 from curve_py.rules.placement import CHUNK_BYTES, region_of
-from curve_py.sizes import format_size
-from curve_py.types import SECTOR_BYTES
 from metaserver.domain.data_loss import inherited_loss
 from metaserver.domain.labels import labels_of_copy
 from metaserver.domain.reach import copyset_count, reached_copysets, region_count

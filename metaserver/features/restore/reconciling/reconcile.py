@@ -18,8 +18,8 @@ from dataclasses import replace
 from functools import reduce
 from operator import or_
 
-from curve_py.features import STORE_FORMATS
-from curve_py.types import copyset_text
+from curve_py.base.features import STORE_FORMATS
+from curve_py.base.types import copyset_text
 from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from curve_py.errors import ErrorKind
 from metaserver.domain import mirrors, transfers
 from metaserver.domain.schedules import delayed

@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from itertools import chain
 from typing import Any
 
-from curve_py.sizes import format_size
-from curve_py.types import SHARE_BYTES_MIN, SHARE_PORTS
+from curve_py.base.types import SHARE_BYTES_MIN, SHARE_PORTS
+from curve_py.parsing.sizes import format_size
 from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import joined, prefixed

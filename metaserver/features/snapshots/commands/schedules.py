@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from curve_py.errors import ConflictError
 from metaserver.domain import fates, schedules, transfers
 from metaserver.domain.command import Command, handles

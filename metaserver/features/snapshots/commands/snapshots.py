@@ -11,8 +11,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from curve_py.command_text import command_text
-from curve_py.types import POLICY_MARK
+from curve_py.base.command_text import command_text
+from curve_py.base.types import POLICY_MARK
 from metaserver.domain import fates, mirrors, policies, pool_moves, schedules, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.data_loss import inherited_loss

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
+from curve_py.base.types import ENCRYPTED_LABEL
 from curve_py.errors import InvalidError
 from curve_py.rules.labels import check_keys, digest_name, is_reserved
-from curve_py.types import ENCRYPTED_LABEL
 from metaserver.domain import fates
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import joined, prefixed

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import asdict, dataclass, replace
 
-from curve_py.command_text import command_text
-from curve_py.qos import QosLimits
-from curve_py.sizes import format_size, is_exact_size
-from curve_py.types import SECTOR_BYTES
+from curve_py.base.command_text import command_text
+from curve_py.base.types import SECTOR_BYTES
+from curve_py.parsing.sizes import format_size, is_exact_size
+from curve_py.records.qos import QosLimits
 from metaserver.domain import fates, mirrors, quotas, schedules, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import changes, joined

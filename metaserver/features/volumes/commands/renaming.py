@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import NoReturn
 
-from curve_py.command_text import command_text
+from curve_py.base.command_text import command_text
 from metaserver.domain import fates, mirrors
 from metaserver.domain.command import Command, handles
 from metaserver.domain.fencing import without_attachments

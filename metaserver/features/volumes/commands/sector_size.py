@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from curve_py.command_text import command_text
-from curve_py.sizes import is_exact_size, round_to_sectors
-from curve_py.types import ENCRYPTED_LABEL
+from curve_py.base.command_text import command_text
+from curve_py.base.types import ENCRYPTED_LABEL
+from curve_py.parsing.sizes import is_exact_size, round_to_sectors
 from metaserver.domain import fates
 from metaserver.domain.command import Command, handles
 from metaserver.domain.log_version import LOG_0_3, since

@@ -10,7 +10,7 @@ from cluster.seams.verbs.pools import DAY, set_trash_time
 from harness.models.volume import KIB, MIB
 
 from curve_py.errors import FencedError
-from curve_py.export_control.exports import Exports
+from curve_py.local.exports.exports import Exports
 from curve_py.proto import meta_pb2 as pb
 
 

@@ -21,9 +21,9 @@ from harness.disks import BadDisk, SmallDisk
 from harness.faults import MIB
 from harness.wait import eventually
 
+from curve_py.base.types import uuid_text
 from curve_py.errors import NoSpaceError
 from curve_py.proto import transfer_pb2
-from curve_py.types import uuid_text
 from metaserver.domain.state_file import restore
 
 KINDS: list[type[Fault]] = []

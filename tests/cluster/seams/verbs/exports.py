@@ -6,8 +6,8 @@ from cluster.seams.verbs import moves
 from cluster.seams.verbs.locality import move_beside
 from harness.clients import qemu_io
 
-from curve_py.export_control.vhost_user_exports import VhostUserExports
-from curve_py.export_control.vhost_user_record import VhostUserRecord
+from curve_py.local.exports.vhost_user_exports import VhostUserExports
+from curve_py.local.exports.vhost_user_record import VhostUserRecord
 
 
 @verb("volume export", "volume unexport", "volume move")

@@ -9,7 +9,7 @@ from cluster.seams.servers import host_of
 from harness.models.volume import MIB
 from harness.wait import eventually
 
-from curve_py.discovery.place import ENV_HOST, ENV_ZONE
+from curve_py.client.discovery.place import ENV_HOST, ENV_ZONE
 
 
 def move_beside(world, chunkserver):

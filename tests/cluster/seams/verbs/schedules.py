@@ -9,9 +9,9 @@ from cluster.seams.verbs.snapshots import clone
 from harness.wait import eventually
 
 from curve_py.backup.repository import Repository
+from curve_py.base.types import EVERY_SECONDS_MIN
 from curve_py.client import Cluster
 from curve_py.errors import CurveError, NotFoundError
-from curve_py.types import EVERY_SECONDS_MIN
 
 
 class Schedules(dict):

@@ -7,6 +7,7 @@ from harness.virtual.clock import advance
 from harness.wait import eventually_async
 
 from curve_py.access.key import Role
+from curve_py.base.types import new_uuid
 from curve_py.errors import ExistsError, InvalidError
 from curve_py.proto import common_pb2 as pb
 from curve_py.proto.meta_pb2 import GetClusterStatusRequest, HoldNameRequest
@@ -15,7 +16,6 @@ from curve_py.service import instance as instance_module
 from curve_py.service.callers import Caller
 from curve_py.service.instance import INSTANCE_FILE, Instance, Service, boot_id, place_of
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.types import new_uuid
 from metaserver.api.copies import name_of
 from metaserver.domain.state import MetaState
 from metaserver.features.access.records import KeyRecord

@@ -13,10 +13,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from curve_py.access.key import Role
+from curve_py.base.types import CHUNK_BYTES, EventKind
 from curve_py.client.access.keys import public_half
 from curve_py.errors import UnauthenticatedError
 from curve_py.service.tokens import check_key_token, claimed_key
-from curve_py.types import CHUNK_BYTES, EventKind
 from metaserver.domain import machine
 from metaserver.domain.cluster import InitCluster
 from metaserver.domain.codec import encode_command

@@ -10,7 +10,7 @@ import pytest
 from harness.models.metaserver_cluster import SECRET, WIDE_BYTES, Cluster
 from harness.wait import eventually_async
 
-from curve_py import client, volume_map
+from curve_py import client
 from curve_py.cli.main import main
 from curve_py.errors import (
     ConflictError,
@@ -23,6 +23,7 @@ from curve_py.errors import (
     UnavailableError,
 )
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records import volume_map
 
 
 async def test_an_attach_is_answered_after_every_copyset_has_the_fence(cluster: Cluster) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from harness.models.scheduler import cluster
 
-from curve_py import volume_map
+from curve_py.records import volume_map
 from metaserver.features.attachments.attaching import Attachments
 from metaserver.features.attachments.commands.attaching import AttachVolume
 from metaserver.features.attachments.records import Attached, AttachMode

@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 from harness.commands.core import STORES, attach, create, pool_command, register, run
 
-from curve_py import clock
-from curve_py.qos import QosLimits
+from curve_py.base import clock
+from curve_py.records.qos import QosLimits
 from metaserver.domain.results import Refusal
 from metaserver.domain.state import MetaState
 from metaserver.features.attachments.commands.attaching import DetachVolume

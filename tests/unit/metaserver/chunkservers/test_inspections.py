@@ -11,10 +11,10 @@ import pytest
 from harness.models.metaserver_cluster import Cluster
 from harness.virtual.clock import advance
 
+from curve_py.base.types import uuid_text
 from curve_py.errors import InvalidError, NotFoundError, UnavailableError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service import meta_client
-from curve_py.types import uuid_text
 from metaserver.adapters.chunkserver_gateway import GrpcChunkserverGateway
 from metaserver.domain.ports import UnreachableError
 

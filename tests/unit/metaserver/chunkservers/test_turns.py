@@ -6,9 +6,9 @@ import pytest
 from harness.virtual.clock import advance
 from harness.wait import eventually_async
 
+from curve_py.base.types import EventKind
 from curve_py.errors import ConflictError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.types import EventKind
 from metaserver.domain.codec import decode_command
 from metaserver.domain.limits import TURN_SECONDS
 from metaserver.domain.log_version import LOG_0_2, version_of

@@ -3,9 +3,9 @@
 import pytest
 from hypothesis import given, settings, strategies
 
+from curve_py.base.types import EventKind
 from curve_py.service.acceptor import unmapped
 from curve_py.service.callers import actor_of
-from curve_py.types import EventKind
 from metaserver.domain import machine
 from metaserver.domain.codec import encode_command
 from metaserver.domain.command import declarations

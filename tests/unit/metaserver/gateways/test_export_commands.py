@@ -10,7 +10,7 @@ from harness.commands.publications import EXCLUSIVE, READ_ONLY, SHARED, made_sta
 from harness.commands.shares import create as create_share
 from harness.commands.shares import reason
 
-from curve_py.nvme import HOSTS_MAX
+from curve_py.records.nvme import HOSTS_MAX
 from metaserver.domain.results import Reason
 from metaserver.domain.state_file import restore
 from metaserver.features.attachments.commands.attaching import AttachVolume, DetachVolume

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 from harness.wait import eventually_async
 
-from curve_py import addresses
+from curve_py.parsing import addresses
 from metaserver.adapters import peer_names
 from metaserver.adapters.peer_names import PeerNames
 from metaserver.entrypoints.settings import MetaserverSettings

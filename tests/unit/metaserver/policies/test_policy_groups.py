@@ -11,9 +11,9 @@ import pytest
 from harness.models.snapshot_leader import SnapshotLeader
 from harness.wait import eventually_async
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import CLAIM_LABEL
 from curve_py.client.policies.options import request_of
-from curve_py.types import CLAIM_LABEL
 from metaserver.domain.layer_ports import NO_HOLD, LayerStep
 from metaserver.domain.log_version import LOG_0_6
 from metaserver.domain.ports import CopysetOutcome

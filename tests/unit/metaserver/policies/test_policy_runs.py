@@ -9,9 +9,9 @@ from harness.commands.core import snapshot as saved
 from harness.models.snapshot_leader import SnapshotLeader
 from harness.virtual.clock import advance
 
-from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.backup.named import AWS_VARIABLES
+from curve_py.base import clock
 from curve_py.client.policies.options import request_of
 from curve_py.errors import ConflictError, CurveError, ForbiddenError, InvalidError
 from curve_py.proto.policy_pb2 import ListProtectionRequest

@@ -11,7 +11,7 @@ from harness.models.bystanders import metered_cluster
 from harness.virtual import network
 from harness.wait import eventually_async
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.client.core.attachment import attach, attach_request
 from curve_py.client.core.calls import run_async
 from curve_py.client.core.map_watch import watch_map

@@ -8,8 +8,8 @@ import pytest
 from harness.commands.core import pool_command, snapshot
 from harness.commands.snapshots import GIB, World
 
-from curve_py import volume_map
 from curve_py.access.key import Role
+from curve_py.records import volume_map
 from metaserver.domain import pool_moves, transfers
 from metaserver.domain.log_version import LOG_0_6, LOG_0_7
 from metaserver.domain.results import Postponed, Refusal

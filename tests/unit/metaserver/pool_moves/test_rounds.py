@@ -11,12 +11,12 @@ import contextlib
 import pytest
 from harness.models.snapshot_leader import SnapshotLeader
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.cli.task.transfers import transfer_row, transfer_sentence
 from curve_py.errors import CurveError
+from curve_py.programs.worker.giving_way import Resting
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.records.transfers import transfer_info
-from curve_py.worker.giving_way import Resting
 from metaserver.domain.layer_ports import LayerStep
 from metaserver.domain.log_version import LOG_0_6, LOG_0_7
 from metaserver.domain.pool_moves import snapshots_of

@@ -10,10 +10,10 @@ from harness.models.recovery import GIB, Setup
 from harness.models.scheduler import cluster as model_of
 from harness.wait import eventually_async
 
-from curve_py import volume_map
 from curve_py.client import AsyncCluster
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records import volume_map
 from metaserver.domain import machine
 from metaserver.domain import state_file as snapshot
 from metaserver.domain.codec import encode_command

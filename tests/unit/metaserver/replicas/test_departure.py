@@ -12,7 +12,7 @@ import pytest
 from harness.models.recovery import Setup
 from harness.models.recovery_story import Story, tell
 
-from curve_py import clock
+from curve_py.base import clock
 from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
 from metaserver.features.pools.commands import UpdatePool
 from metaserver.features.pools.records import NO_SETTINGS

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from harness.models.recovery import Group, Setup
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.proto import meta_pb2 as pb
 from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.ports import UnreachableError, WriteOffStep

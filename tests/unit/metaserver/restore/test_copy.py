@@ -11,9 +11,9 @@ from harness.commands.core import create, pool_command, register, run, snapshot
 from harness.models.annex import SECTOR, MemoryAnnex
 
 from chunkserver.metadata_copy import MetadataCopy
-from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.access.keyring import Keyring
+from curve_py.base import clock
 from curve_py.errors import ConflictError, CurveError, NotLeaderError, UnavailableError
 from curve_py.proto.common_pb2 import StoreReport
 from metaserver.domain.cluster import InitCluster

@@ -8,10 +8,10 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from curve_py.base.types import CHUNK_BYTES, ENCRYPTED_LABEL, REGION_CHUNKS
 from curve_py.errors import ConflictError
 from curve_py.proto.common_pb2 import StoreReport
 from curve_py.rules.placement import copyset_index
-from curve_py.types import CHUNK_BYTES, ENCRYPTED_LABEL, REGION_CHUNKS
 from metaserver.domain import fates, machine
 from metaserver.domain.cluster import InitCluster
 from metaserver.domain.codec import encode_command

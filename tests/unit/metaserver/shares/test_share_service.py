@@ -8,8 +8,8 @@ import pytest
 from harness.virtual.clock import advance
 from harness.wait import eventually_async
 
-from curve_py import clock
 from curve_py.access.key import Role
+from curve_py.base import clock
 from curve_py.errors import ConflictError, FencedError, InvalidError
 from curve_py.proto import meta_pb2
 from curve_py.proto import share_pb2 as pb

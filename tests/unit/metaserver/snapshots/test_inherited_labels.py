@@ -3,7 +3,7 @@
 import pytest
 from harness.commands.snapshots import World
 
-from curve_py.types import ENCRYPTED_LABEL, LABELS_MAX
+from curve_py.base.types import ENCRYPTED_LABEL, LABELS_MAX
 from metaserver.domain.old_formats import REQUIRE_STORE_FORMATS, RequireFeatures
 from metaserver.domain.state_file import Capture, restore
 

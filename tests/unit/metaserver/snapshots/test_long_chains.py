@@ -10,10 +10,10 @@ from harness.models.duties import STORES
 from harness.models.snapshot_leader import SnapshotLeader
 from harness.wait import eventually_async
 
+from curve_py.base.types import CLONES_END_AT
 from curve_py.errors import NoSpaceError
 from curve_py.proto import common_pb2 as pb
 from curve_py.rules.health.limits import limit_findings
-from curve_py.types import CLONES_END_AT
 from metaserver.domain.layer_ports import LayerStep
 from metaserver.domain.log_version import LOG_0_4, LOG_0_5
 from metaserver.features.pools.records import PoolSettings

@@ -5,13 +5,13 @@ from types import SimpleNamespace
 import pytest
 from cluster.seams.stories.truth import CLAIMS
 
+from curve_py.base.types import uuid_text
 from curve_py.cli.cluster.verdict import finding_lines
 from curve_py.errors import UnauthenticatedError, UnavailableError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.diagnosis import diagnose
 from curve_py.rules.health.findings import CODES, by_cause
 from curve_py.rules.health.survey import Survey
-from curve_py.types import uuid_text
 from metaserver.features.status.health_metrics import measure
 
 UP, DOWN = pb.CHUNKSERVER_STATE_UP, pb.CHUNKSERVER_STATE_DOWN

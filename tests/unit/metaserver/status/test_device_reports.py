@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from curve_py.base.types import DEVICE_TROUBLES_MAX
 from curve_py.client import AttachMode
 from curve_py.client.core.attachment import attach_request
 from curve_py.errors import InvalidError
@@ -11,7 +12,6 @@ from curve_py.proto import health_pb2 as pb
 from curve_py.proto import meta_pb2
 from curve_py.service.instance import Instance, Service
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.types import DEVICE_TROUBLES_MAX
 from metaserver.features.status.device_rpc import FRESH_SECONDS, KEPT_SECONDS
 
 

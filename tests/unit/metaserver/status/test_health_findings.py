@@ -3,7 +3,8 @@
 import pytest
 
 from chunkserver.scrub_findings import ScrubFindings
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import uuid_text
 from curve_py.client.core.calls import AskEach, Pause
 from curve_py.client.status import health
 from curve_py.errors import ForbiddenError, UnavailableError
@@ -15,7 +16,6 @@ from curve_py.records.security import SecurityStatus
 from curve_py.rules.health.diagnosis import diagnose
 from curve_py.rules.health.security import security_findings
 from curve_py.rules.health.survey import Survey
-from curve_py.types import uuid_text
 from metaserver.features.status.copyset_condition import CopysetCounts, classify
 
 STORES = [bytes([number]) * 16 for number in range(1, 5)]

@@ -6,8 +6,9 @@ import re
 import pytest
 from harness.paths import ROOT
 
-from curve_py.chart import ENV_RELEASE
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.base.chart import ENV_RELEASE
+from curve_py.base.types import uuid_text
+from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import NotFoundError, UnavailableError
 from curve_py.proto import gateway_pb2
 from curve_py.proto import meta_pb2 as pb
@@ -16,7 +17,6 @@ from curve_py.rules.health.diagnosis import diagnose
 from curve_py.rules.health.metaservers import not_served
 from curve_py.rules.health.platforms import site_of_nodes
 from curve_py.rules.health.survey import Survey
-from curve_py.types import uuid_text
 
 STORE, OTHER, MEMBER = (bytes([number]) * 16 for number in (1, 2, 3))
 SILENT = UnavailableError("No answer.")
@@ -148,7 +148,7 @@ def test_what_pods_run_names_a_host_command_only_by_place():
         elif not (isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)):
             yield from (found for each in ast.iter_child_nodes(node) for found in unplaced(each))
 
-    for package in ("metaserver", "chunkserver", "csi_driver", "curve_py/client"):
+    for package in ("metaserver", "chunkserver", "csi_driver", "kube_operator", "curve_py/client"):
         for path in (ROOT / package).rglob("*.py"):
             if command.search(source := path.read_text()):
                 assert not list(unplaced(ast.parse(source))), path
@@ -165,5 +165,5 @@ def test_the_operators_commands_name_their_namespace_and_can_drain():
         r"kubectl (get pod|describe pod|logs|exec|create secret|delete p(od|vc))"
         r"|kubectl drain \S+ (?!--ignore-daemonsets --delete-emptydir-data)"
     )
-    for path in (ROOT / "csi_driver/operator").rglob("*.py"):
+    for path in (ROOT / "kube_operator").rglob("*.py"):
         assert not faulty.findall(ast.unparse(ast.parse(path.read_text()))), path

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from curve_py.access.credential import Credential
-from curve_py.chart import ENV_RELEASE
+from curve_py.base.chart import ENV_RELEASE
 from curve_py.errors import InvalidError
 from curve_py.proto import health_pb2 as pb
 from curve_py.proto.meta_pb2 import GetClusterStatusRequest

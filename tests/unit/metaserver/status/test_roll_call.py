@@ -7,7 +7,7 @@ import pytest
 
 from chunkserver.admin_servicer import AdminServicer
 from chunkserver.heartbeat import Heartbeats
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import UnsupportedError
 from curve_py.proto.common_pb2 import StoreReport
 from curve_py.proto.health_pb2 import GetHealthRequest

@@ -9,7 +9,7 @@ from harness.models.duties import STORES
 from harness.models.snapshot_leader import SnapshotLeader
 from harness.wait import eventually_async
 
-from curve_py import clock
+from curve_py.base import clock
 from curve_py.errors import NoSpaceError
 from curve_py.proto import common_pb2 as pb
 from curve_py.rules.space import kept_bytes

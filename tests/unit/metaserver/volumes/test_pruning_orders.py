@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from curve_py.base.types import CHUNK_BYTES
 from curve_py.proto import chunkserver_pb2 as pb
-from curve_py.types import CHUNK_BYTES
 from metaserver.adapters.layer_gateway import GrpcLayerGateway
 from metaserver.domain import machine
 from metaserver.domain.cluster import InitCluster

@@ -2,12 +2,12 @@
 
 import pytest
 
-from curve_py import volume_map
 from curve_py.client.core.attachment import native_map
 from curve_py.errors import CorruptError, InvalidError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
-from curve_py.qos import QosLimits
+from curve_py.records import volume_map
+from curve_py.records.qos import QosLimits
 from metaserver.domain.codec import decode_command, encode_command
 from metaserver.features.volumes.commands.lifecycle import SetVolumeQos
 

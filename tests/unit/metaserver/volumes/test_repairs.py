@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 
-from curve_py import clock
+from curve_py.base import clock
+from curve_py.base.types import LABELS_CHARACTERS_MAX, REPAIR_LABEL
 from curve_py.errors import ConflictError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.snapshot_pb2 import ListSnapshotsRequest
 from curve_py.rules.repairs import REQUEST_MINUTES, Repair, repair_of, repair_remedy
-from curve_py.types import LABELS_CHARACTERS_MAX, REPAIR_LABEL
 
 
 class Claim:

@@ -3,7 +3,7 @@
 import pytest
 from harness.commands.snapshots import World
 
-from curve_py.types import ENCRYPTED_LABEL
+from curve_py.base.types import ENCRYPTED_LABEL
 from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.results import Reason
 from metaserver.features.clones.commands.clones import RollbackVolume

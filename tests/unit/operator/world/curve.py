@@ -6,14 +6,14 @@ The real rule judges each request to stop. The stores move a replica at a time.
 import uuid
 from dataclasses import dataclass, replace
 
-from csi_driver.operator.servers.leader import Metaservers
-from csi_driver.operator.servers.snapshot import Leader
 from curve_py.client.members.operations import ListedMetaserver
 from curve_py.errors import ConflictError, UnavailableError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.chunkservers import chunkserver_info, store_id_bytes
 from curve_py.rules.stopping import Evidence, check_stop
+from kube_operator.servers.leader import Metaservers
+from kube_operator.servers.snapshot import Leader
 
 CATCH_UP_SECONDS = 6
 _MOVE_SECONDS = 8

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from lightkube.resources.core_v1 import Node
 from unit.operator.world.api import COMPONENT, Objects, labels_of, merged
 
-from csi_driver.operator.node_life import HOSTNAME_LABEL, state_of
-from csi_driver.operator.places import MAY_STOP, SELECTED_NODE
-from csi_driver.operator.release import INSTANCE_LABEL
+from kube_operator.node_life import HOSTNAME_LABEL, state_of
+from kube_operator.places import MAY_STOP, SELECTED_NODE
+from kube_operator.release import INSTANCE_LABEL
 
 CLAIM, VOLUME = "PersistentVolumeClaim", "PersistentVolume"
 SERVERS = ("metaserver", "chunkserver")

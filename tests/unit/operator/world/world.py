@@ -25,11 +25,11 @@ from unit.operator.world.kubernetes import (
     node_of,
 )
 
-from csi_driver.operator.founding import Record
-from csi_driver.operator.node_life import HOSTNAME_LABEL, MANAGED_LABEL
-from csi_driver.operator.places import LEAVING, note_starts, places_of
-from csi_driver.operator.release import Release
-from csi_driver.operator.servers.keeper import Keeper
+from kube_operator.founding import Record
+from kube_operator.node_life import HOSTNAME_LABEL, MANAGED_LABEL
+from kube_operator.places import LEAVING, note_starts, places_of
+from kube_operator.release import Release
+from kube_operator.servers.keeper import Keeper
 
 PATIENCE_SECONDS = 3000
 _NOTICE_SECONDS = 30  # within which the operator must have noticed a death
@@ -48,7 +48,7 @@ class Setting:
 
 
 class World:
-    """It is also the source of `curve_py.clock`."""
+    """It is also the source of `curve_py.base.clock`."""
 
     def __init__(self, setting, seed):
         self.setting, self.random, self.now = setting, random.Random(seed), 1e9

@@ -1,0 +1,1 @@
+"""Reads what people write: sizes, durations, lists, addresses, arguments and text files."""

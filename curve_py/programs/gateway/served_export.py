@@ -1,0 +1,178 @@
+"""One export in one gateway: its subsystem in the target and, while it is active, its attachment.
+
+Invariants (R12): the target has a generation's hosts before the gateway attaches under it; the path
+becomes optimized only after the attach is answered; the previous handle is closed first, which
+drops the connections, so no command from before a fence runs under a later attachment. The gateway
+never detaches, because the metaservers end its attachment. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import time
+from collections.abc import Mapping
+
+from curve_py.base import supervisor
+from curve_py.base.backoff import jittered
+from curve_py.base.types import SECTOR_BYTES
+from curve_py.client.core.attachment import Attached, attach, attach_request
+from curve_py.client.core.calls import run_async
+from curve_py.client.core.full_pool import FullPoolWatch
+from curve_py.client.core.map_watch import watch_map
+from curve_py.client.core.native import NvmeStatus, VolumeNode
+from curve_py.errors import CurveError, CurveTimeoutError, FencedError, UnavailableError
+from curve_py.programs.gateway.stall_watch import STALL_SECONDS, StallWatch
+from curve_py.proto import gateway_pb2 as pb
+from curve_py.records.nvme import NvmeAccess, NvmeHost, NvmePath, NvmeSubsystem
+from curve_py.records.volumes import AttachMode
+from curve_py.service.meta_client import AsyncMetaClient
+
+_log = logging.getLogger(__name__)
+
+_RETRY_SECONDS = 1.0
+_LOOK_SECONDS = 2.0
+_STALLED = (
+    f"The chunkservers have answered none of its requests for {STALL_SECONDS:g} s. Check them, and "
+    "the network between them and the gateway."
+)
+
+
+class ServedExport:
+    def __init__(self, gateway: str, node: VolumeNode, client: AsyncMetaClient) -> None:
+        self.handle: int | None = None  # of the attached volume
+        self._gateway = gateway
+        self._node = node
+        self._client = client
+        self._assignment = pb.ExportAssignment()
+        self._task: asyncio.Task[None] | None = None  # the only one that may touch `handle`
+        self._failure = ""
+
+    @property
+    def name(self) -> str:
+        return self._assignment.name
+
+    @property
+    def is_chosen(self) -> bool:
+        """Whether this gateway is the active one, as far as it knows."""
+        return self._assignment.active == self._gateway
+
+    def report(self, statuses: Mapping[str, NvmeStatus]) -> pb.ExportReport:
+        assignment, status = self._assignment, statuses.get(self._assignment.uuid)
+        rivals = status["rivals"] if status else []
+        return pb.ExportReport(
+            volume_id=assignment.volume_id,
+            version=assignment.version,
+            generation=assignment.generation if status and status["active"] else 0,
+            connected_hosts=status["hosts"] if status else (),
+            misdirected_hosts=status["misdirected"] if status else (),
+            failure=self._failure,
+            rival_hosts=[pb.RivalHosts(nqn=nqn, addresses=ips) for nqn, ips in rivals],
+        )
+
+    def apply(self, assignment: pb.ExportAssignment) -> None:
+        if assignment.generation != self._assignment.generation:
+            self.release()
+        self._assignment = assignment
+        try:
+            self._node.nvme_put(_subsystem(assignment, self._gateway))
+        except CurveError as error:
+            self.release()
+            self._note_failure(str(error))
+            return
+        if self._task is None:
+            self._failure = ""
+            if self.is_chosen:
+                self._task = supervisor.keep(self._serve)
+
+    def release(self) -> None:
+        """Makes the path standby."""
+        task, self._task = self._task, None
+        if task is not None:
+            task.cancel()
+        self._close_volume()
+
+    def end(self) -> None:
+        self.release()
+        self._node.nvme_remove(self._assignment.uuid)
+        _log.info("export ended", extra={"volume": self.name})
+
+    def _close_volume(self) -> None:
+        handle, self.handle = self.handle, None
+        if handle is not None:
+            self._node.close_volume(handle)
+            _log.info("path inaccessible", extra={"volume": self.name})
+
+    def _note_failure(self, failure: str) -> None:
+        if failure and failure != self._failure:
+            _log.error("an export is not served", extra={"volume": self.name, "error": failure})
+        self._failure = failure
+
+    def _check_not_released(self) -> None:
+        """gRPC can swallow a cancellation that arrives together with an answer."""
+        if self._task is not asyncio.current_task():
+            raise asyncio.CancelledError
+
+    async def _serve(self) -> None:
+        """Keeps the volume attached under one generation, until `release`."""
+        self._close_volume()  # after a restart by the supervisor
+        while True:
+            try:
+                await self._use(await self._attach())
+            except CurveError as error:
+                self._check_not_released()
+                if not isinstance(error, FencedError):  # the next heartbeat explains a fence
+                    self._note_failure(str(error))
+            self._close_volume()
+            await asyncio.sleep(jittered(_RETRY_SECONDS))
+
+    async def _attach(self) -> Attached:
+        """Waits through an outage of the cluster, which another gateway would meet as well."""
+        assignment = self._assignment
+        mode = AttachMode.READ_ONLY if assignment.read_only else AttachMode.EXCLUSIVE
+        request = attach_request("", mode, f"gateway {self._gateway}")
+        request.volume_id = assignment.volume_id
+        request.gateway, request.gateway_generation = self._gateway, assignment.generation
+        attached = None
+        while attached is None:
+            with contextlib.suppress(CurveTimeoutError, UnavailableError):
+                attached = await run_async(self._client, attach(request))
+            self._check_not_released()
+        return attached
+
+    async def _use(self, attached: Attached) -> None:
+        """Returns when the attachment is lost."""
+        node = self._node
+        handle = self.handle = node.open_volume(attached.encoded_map)
+        node.nvme_activate(self._assignment.uuid, handle)
+        _log.info("path optimized", extra={"volume": self.name, "epoch": attached.epoch})
+
+        def take_map(encoded: bytes) -> None:
+            if self.handle == handle:
+                node.update_map(handle, encoded)
+
+        watch = supervisor.start(watch_map(self._client, attached, take_map, lambda _: None))
+        stall, full_pool = StallWatch(time.monotonic()), FullPoolWatch()
+        try:
+            while not (watch.done() or node.fenced(handle)):
+                stats = node.stats(handle)
+                self._note_failure(_STALLED if stall.look(stats, time.monotonic()) else "")
+                await run_async(self._client, full_pool.look(attached, stats["errors"]))
+                await asyncio.wait([watch], timeout=_LOOK_SECONDS)
+                self._check_not_released()
+        finally:
+            watch.cancel()
+
+
+def _subsystem(assignment: pb.ExportAssignment, gateway: str) -> NvmeSubsystem:
+    hosts = tuple(NvmeHost(h.nqn, h.key, h.controller_key, h.read_only) for h in assignment.hosts)
+    return NvmeSubsystem(
+        assignment.uuid,
+        assignment.size_bytes,
+        NvmeAccess(hosts, assignment.any_host),
+        assignment.read_only,
+        slot=next(path.slot for path in assignment.paths if path.gateway == gateway),
+        paths=tuple(NvmePath(path.address, path.slot) for path in assignment.paths),
+        sector_bytes=assignment.sector_bytes or SECTOR_BYTES,
+    )
