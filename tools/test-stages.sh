@@ -54,7 +54,7 @@ stage_lint() {
   check "generated messages" "$bin/python" tools/gen-proto --check
   check "reference tables" "$bin/python" tools/gen-docs --check
   check "links" "$bin/python" tools/check-links
-  check "word budgets" "$bin/python" tools/check-words
+  check "the manual's total of words" "$bin/python" tools/check-words
   check "the manual's site" "$bin/mkdocs" build --strict --quiet --site-dir "$CURVE_BUILD/site"
   [ ! -e "$results/lint-failed" ]
 }

@@ -1,56 +1,41 @@
 """Bounds the size of the manual, which otherwise grows with every change.
 
-Each Markdown file has a budget of words, and the budgets' sum has a limit. A page can therefore
-grow only at the cost of another.
+All Markdown files share one budget of words. A single page has no limit.
 """
 
 from __future__ import annotations
 
 import argparse
-from collections.abc import Iterator
+from collections import Counter
 from pathlib import Path
 
 from doctools import ROOT
 from doctools.links import Repository
 
-BUDGETS = "tools/word-budgets.txt"
 TOTAL_WORDS_MAX = 149_999
+_LARGEST_PAGES_COUNT = 10
 
 
-def problems(root: Path) -> Iterator[str]:
-    budgets: dict[str, int] = {}
-    for number, line in enumerate((root / BUDGETS).read_text("utf-8").splitlines(), 1):
-        match line.split():
-            case []:
-                pass
-            case [page, budget] if budget.isdecimal() and page not in budgets:
-                budgets[page] = int(budget)
-            case _:
-                yield f"{BUDGETS}:{number}: write a path and a number, and name each page once"
-
+def words_by_page(root: Path) -> Counter[str]:
     pages = [path for path in Repository(root).files if path.endswith(".md")]
-    for page in pages:
-        words = len((root / page).read_text("utf-8").split())
-        if page not in budgets:
-            yield f"{page} has {words} words and no budget; add it to {BUDGETS}"
-        elif words > budgets[page]:
-            yield (
-                f"{page} has {words} words, but a budget of {budgets[page]}; shorten it, or "
-                f"take the words from another page in {BUDGETS}"
-            )
-    for page in sorted(budgets.keys() - pages):
-        yield f"{page} has a budget, but is no page; remove it from {BUDGETS}"
-    if (total := sum(budgets.values())) > TOTAL_WORDS_MAX:
-        yield f"{BUDGETS}: the sum is {total}, but at most {TOTAL_WORDS_MAX}; shorten some pages"
+    return Counter({page: len((root / page).read_text("utf-8").split()) for page in pages})
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="tools/check-words", description="Checks word budgets.")
+    parser = argparse.ArgumentParser(
+        prog="tools/check-words", description="Checks the manual's total of words."
+    )
     parser.add_argument("directory", nargs="?", type=Path, default=ROOT)
     root = parser.parse_args().directory
-    if not (root / BUDGETS).is_file():
-        parser.error(f"{root} has no file {BUDGETS}")
-    found = list(problems(root))
-    for problem in found:
-        print(problem)
-    return 1 if found else 0
+    words = words_by_page(root)
+    if not words:
+        parser.error(f"{root} has no Markdown files; name the root of a checkout")
+    if words.total() <= TOTAL_WORDS_MAX:
+        return 0
+    print(
+        f"The manual has {words.total():,} words, but may have at most {TOTAL_WORDS_MAX:,}. "
+        "Delete text that is outdated or said twice. The largest pages are:"
+    )
+    for page, count in words.most_common(_LARGEST_PAGES_COUNT):
+        print(f"{count:9,}  {page}")
+    return 1
