@@ -33,7 +33,8 @@ def run(tmp_path):
 
     subprocess.run(["cp", "-r", "--parents", *FILES.split(), tmp_path], cwd=ROOT, check=True)
     (tmp_path / "CHANGELOG.md").write_text(
-        f"## {VERSION} (unreleased)\n\n### Before you upgrade\n\n- News\n\n## 0.1.0\n- A\n"
+        f"## {VERSION} (unreleased)\n\n### Before you upgrade\n\n- News\n\n"
+        "### After you upgrade\n\n### Downgrading\n\n## 0.1.0\n- A\n"
     )
     run(f"""
         echo 0.1.0 0366fcb >tools/releases.txt
@@ -62,9 +63,11 @@ def test_the_tag_is_on_a_commit_with_a_dated_changelog(run):
     [
         ("touch forgotten", "uncommitted"),
         ("git switch -c other", "on main"),
-        ("sed -i '/News\\|Before/d' CHANGELOG.md", "is empty"),
+        ("sed -i '/News\\|###/d' CHANGELOG.md", "is empty"),
         ("sed -i 1d CHANGELOG.md", "does not begin with"),
         ("sed -i /Before/d CHANGELOG.md", "Before you upgrade"),
+        ("sed -i /After/d CHANGELOG.md", "After you upgrade"),
+        ("sed -i /Downgrading/d CHANGELOG.md", "Downgrading"),
         ("sed -i 's/- News/### News/' CHANGELOG.md", "then only Security"),
         ("sed -i '/^appVersion/s/ .*/ 0.1.0/' deploy/helm/curve/Chart.yaml", "Chart.yaml"),
         ("echo REGISTRY/curve:0.1.0 >>README.md", "README.md"),
