@@ -9,7 +9,7 @@ from dataclasses import dataclass
 class Difference:
     """One line of the report: how the chunkservers differed from the backup."""
 
-    kind: str  # docs/guides/backups.md explains those that need attention
+    kind: str  # docs/guides/recovery.md explains those that need attention
     subject: str
     text: str
     remedy: str = ""  # not empty: the operator has to act or to check something

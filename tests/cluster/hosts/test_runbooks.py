@@ -255,7 +255,7 @@ def set_up_shares_and_workers(one, two, node):
     back_up(node, "first")
     said = node.run("curve leave --worker")
     one.run(said.partition("run: ")[2])
-    [join] = steps("backups.md", "Workers")
+    [join] = steps("tasks.md", "Workers")
     two.run(join)
     back_up(two, "second")
 
