@@ -149,7 +149,7 @@ pool:
   copysets: 0
   # Replicas of each copyset.
   replicas: 3
-  # Allow an upgrade to lower `replicas`, or to change it to 2.
+  # Allow a new pool with fewer than three replicas, and an upgrade that lowers `replicas` or changes it to 2.
   acceptRisk: false
   # Use only disks of this class. For this value and the next three, empty leaves
   # the pool's setting as it is, and `none` removes it.
@@ -179,12 +179,12 @@ operator:
   replaceAfterSeconds: 300
   # Priority class of the operator, and of the Job that creates the pool.
   priorityClassName: system-cluster-critical
-  # Resources of these two.
+  # Resources of the operator and of that Job.
   resources:
     requests: { cpu: 20m, memory: 128Mi }
-  # Nodes that may run them.
+  # Nodes that may run the operator and that Job.
   nodeSelector: {}
-  # Their tolerations. Empty: those of the metaservers.
+  # Tolerations of the operator and of that Job. Empty: those of the metaservers.
   tolerations: []
 
 csi:
@@ -205,7 +205,7 @@ csi:
   # The node agent's directory on the nodes.
   agentDir: /var/lib/curve-agent
   # Run the node agent as a DaemonSet. Set `false` if the nodes run it under systemd;
-  # docs/guides/kubernetes-operating.md says how a cluster in use changes over.
+  # docs/reference/chart.md#an-agent-under-systemd says how a cluster in use changes over.
   agentInPod: true
   # Volumes that one node may have at once. 0: no limit.
   volumesMax: 128
@@ -295,7 +295,8 @@ backups:
   # The name of a repository, or a URL such as `s3://bucket/prefix`. The chart then creates a VolumeSnapshotClass whose
   # snapshots are also backed up there, under the conditions of `snapshots.createClasses`.
   url: ""
-  # The public age key (`age1...`) with which these backups are encrypted. Empty: no encryption.
+  # The public age key (`age1...`) with which these backups are encrypted. Empty: the key of the
+  # named repository, if it has one.
   publicKey: ""
   # The bytes per second that one backup of that class may use, such as `50MiB`. Empty: no limit.
   rate: ""
@@ -322,10 +323,10 @@ backups:
   volumeMounts: []
 
 workers:
-  # Run the workers, which carry out backups and load volumes. With `false`, the leading metaserver
+  # Run the workers, which carry out backups, loads, moves and mirrors. With `false`, the leading metaserver
   # starts one in its own Pod when needed, without the environment and the volumes of `backups`.
   enabled: true
-  # Workers. With two, reads of a loading volume do not wait for a lost Pod to be replaced.
+  # Number of workers. With two, reads of a loading volume do not wait for a lost Pod to be replaced.
   replicas: 1
   # Backups that one worker runs at once, from 1 to 32. Each needs about 100 MiB of memory.
   backupsMax: 2
@@ -343,7 +344,7 @@ shares:
   # Run share servers. They serve file system claims with ReadWriteMany, and the claims that are
   # directories of a share.
   enabled: true
-  # Share servers. Each serves any number of shares, and a failover needs two on different nodes.
+  # Number of share servers. Each serves any number of shares, and a failover needs two on different nodes.
   replicas: 3
   # A share server's directory on its node. It holds a lock and working files, but no data.
   directory: /var/lib/curve-share-server
@@ -368,7 +369,7 @@ shares:
 gateways:
   # Run NVMe/TCP gateways. They serve the claims of StorageClasses with `transport: nvme-tcp`.
   enabled: false
-  # Gateways, each on a node of its own. A failover needs two.
+  # Number of gateways, each on a node of its own. A failover needs two.
   replicas: 2
   # The same as `chunkserver.besideClients`, for the gateways.
   besideClients: true

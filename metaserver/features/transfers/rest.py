@@ -39,8 +39,8 @@ async def list_tasks(
     after: After = 0,
     limit: Limit = PAGE_MAX,
 ) -> TaskPage:
-    """The moves of replicas, and a page of the backups and loads (`transfers`) of one volume or of
-    all.
+    """The moves of replicas, and a page of the backups, loads, moves between pools and flattenings
+    (`transfers`) of one volume or of all.
     """
     if volume and volume_id:
         raise InvalidError("`volume` and `volume_id` exclude each other.", "Give one.")
@@ -58,7 +58,7 @@ async def list_tasks(
 @router.get("/{task_id}")
 @needs("ListTransfers")
 async def get_task(cluster: Cluster, task_id: TaskId) -> TransferInfo:
-    """One backup or load."""
+    """One backup, load, move between pools or flattening."""
     return await cluster.run(transfer_operations.get(task_id))
 
 

@@ -119,7 +119,7 @@ def _snapshots() -> Rows:
         ),
         ("Snapshots taken together", f"at most {GROUP_SIZE_MAX}"),
         (
-            "Volumes that a policy cuts at one moment",
+            "Volumes that a policy snapshots at one moment",
             f"at most {POLICY_GROUP_SIZE_MAX}; each counts once for every {COPYSETS_PER_PLACE} "
             "copysets that it reaches",
         ),
@@ -130,8 +130,7 @@ def _snapshots() -> Rows:
         (
             "Layers of that chain, with deleted snapshots that clones share, mirrors' rounds and "
             "backups' bases",
-            f"at most {CHAIN_LAYERS_MAX}; {CHAIN_SNAPSHOTS_MAX} while the metaservers' log has a "
-            "version below 12",
+            f"at most {CHAIN_LAYERS_MAX}",
         ),
         (
             "Snapshots of a volume, with those that rollbacks left aside",
