@@ -66,9 +66,8 @@ acceptLocalDisks: false
 # warning, if the cluster has fewer nodes than replicas at the first installation.
 allowSharedNodes: auto
 
-# The failure zones, such as `[{name: a, nodeSelector: {rack: r1}, replicas: 4}, ...]`. With at least
-# as many zones as replicas, the replicas of a copyset are in different zones. If there are several
-# zones, each needs a `nodeSelector`, and no node may match two. `replicas` is the zone's number of
+# The failure zones, such as `[{name: a, nodeSelector: {rack: r1}, replicas: 4}, ...]`. If there are
+# several, each needs a `nodeSelector`, and no node may match two. `replicas` is the zone's number of
 # chunkservers: `chunkserver.replicas` by default, and 0 for a zone that only uses volumes.
 zones:
   - name: default
@@ -200,7 +199,7 @@ csi:
   controllerPriorityClassName: system-cluster-critical
   # Priority class of the agent and the node plugin.
   nodePriorityClassName: system-node-critical
-  # The kubelet's root directory on the nodes. MicroK8s and k0s have another one, which the check of the nodes names.
+  # The kubelet's root directory on the nodes. MicroK8s and k0s have another one.
   kubeletDir: /var/lib/kubelet
   # The node agent's directory on the nodes.
   agentDir: /var/lib/curve-agent
@@ -213,16 +212,15 @@ csi:
   agentMetricsPort: 0
   # Port on each node for the node plugin's liveness probe. Change it if another CSI driver uses it.
   healthPort: 9808
-  # Nodes that may use volumes. Drain a node before it stops matching: it loses its agent at once,
-  # and with it all devices.
+  # Nodes that may use volumes. Drain a node before it stops matching this or `tolerations`, because
+  # it loses all devices at once.
   nodeSelector: {}
   # Tolerations of the agent and the node plugin.
   tolerations:
     - operator: Exists
   # Type of new devices: auto, fuse, nbd or ublk. Attached volumes keep their type.
   agentDeviceType: auto
-  # Most threads that serve a node's devices, up to 16. 0: one for every two CPUs, at most 4, and
-  # within the limits in agentResources.
+  # The agents' setting `io_threads`. 0: automatic, within the limits in agentResources.
   agentIoThreads: 0
   # Resources of the agent. The request covers 128 devices on one I/O thread; each further thread
   # locks about 100 MiB.
