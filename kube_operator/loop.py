@@ -244,7 +244,8 @@ class Operator:
         return self._founding.settle(metaservers, claims, lambda: self._check_disks(places))
 
     def _report(self, keeper: Keeper, declarations: Declarations, places: Sequence[Place]) -> None:
-        nodes, findings = self._nodes.states or {}, keeper.plan.findings + declarations.tend()
+        nodes = self._nodes.states or {}
+        findings = [*keeper.plan.findings, *declarations.tend()]
         if not self._settings.accept_local_disks:
             findings += managed_nodes.findings(nodes, places)
         findings += self._checks.findings(nodes) if self._checks else []

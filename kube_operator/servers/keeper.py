@@ -25,7 +25,7 @@ from kube_operator.servers.heirs import Heirs
 from kube_operator.servers.idle_pods import IdlePods, guarded_nodes
 from kube_operator.servers.plan import ROLLOUT, Plan
 from kube_operator.servers.planner import make_plan
-from kube_operator.servers.replacing import STALL_SECONDS
+from kube_operator.servers.progress import STALL_SECONDS
 from kube_operator.servers.rollout import outdated_places
 from kube_operator.servers.snapshot import Fate, Snapshot
 
@@ -39,7 +39,7 @@ class Keeper:
     replace_after_seconds: float | None
     present_nodes: Callable[[], Mapping[str, NodeState]]  # raises if this operator may not act
     seen: Snapshot = field(default_factory=lambda: Snapshot((), {}, {}))
-    plan: Plan = field(default_factory=lambda: Plan(0, {}))
+    plan: Plan = field(default_factory=Plan)
     _refusals: Mapping[str, CurveError] = field(default_factory=dict)
     _restarted: Mapping[str, float] = field(default_factory=dict)  # the rollout's latest Pods
     _is_rolled_out: bool = False

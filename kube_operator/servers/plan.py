@@ -2,26 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
 from curve_py.rules.health.findings import Finding
 from kube_operator.places import Place
+from kube_operator.servers.timers import Key
 
-Key = tuple[object, ...]
-ROLLOUT = "rollout"  # the subject of its refusals; that of a replacement is the UID of its claim
+# A refusal is filed under a *subject*. This is the rollout's; a server's is the UID of its claim.
+ROLLOUT = "rollout"
 
 
 class Do(Enum):
+    """What a step does with its place. `name` and `text` are the fields of the step."""
+
     NOTE = auto()  # gives the claim the annotation `name` with `text`, or removes it for None
-    NOTE_POD = auto()
+    NOTE_POD = auto()  # does the same with the Pod
     TELL = auto()  # records an Event with the reason `name`
-    DRAIN = auto()  # the store `name`, like the next three
+    # For these four, `name` is the id of a store.
+    DRAIN = auto()
     UNDRAIN = auto()
     REMOVE = auto()
     REMOVE_LOST = auto()
-    CREATE_HEIR = auto()  # for the nodes in `name`
+    CREATE_HEIR = auto()  # creates the claim of an heir, which may go to the nodes in `name`
     START_HEIR = auto()
     BRING_BACK = auto()  # binds the Pod to its node, although that is cordoned
     APPOINT = auto()  # gives the metaserver's next claim another id
@@ -46,8 +50,14 @@ class Stop:
 
     subject: str
     steps: Sequence[Step]
-    freed: Sequence[Place]  # those whose names then pass to other Pods
-    serving: Sequence[Place] = ()  # those that may stop only in a turn
+    freed: Sequence[Place]  # the servers whose names then pass to other Pods
+    serving: Sequence[Place] = ()  # the servers that may stop only in a turn
+
+
+def stop_one(action: Do, place: Place, *first: Step, is_serving: bool = False) -> Stop:
+    """Proposes to stop one server with `action`, after the steps in `first`."""
+    steps = [*first, Step(action, place)]
+    return Stop(place.uid, steps, freed=[place], serving=[place] if is_serving else [])
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,40 +68,29 @@ class Offer:
     places: Sequence[Place]
 
 
-@dataclass(slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
-    """It holds the planner's only memory: since when some things have been true in every pass."""
+    """The result of `planner.make_plan`. The defaults are those of a plan that does nothing."""
 
-    now: float  # on a monotonic clock
-    earlier: Mapping[Key, float]  # `since` of the plan before
-    since: dict[Key, float] = field(default_factory=dict)
-    steps: list[Step] = field(default_factory=list)
-    stops: list[Stop] = field(default_factory=list)
-    may_open: bool = False  # the budget may let any one server go
-    offers: list[Offer] = field(default_factory=list)  # else the first that is granted holds
-    evictable: set[str] = field(default_factory=set)  # the Pods whose eviction needs no turn
-    held: set[str] = field(default_factory=set)  # the nodes whose servers must not be evicted
-    guards: dict[str, Place] = field(default_factory=dict)  # by node, with one of its servers
-    homeless: list[Place] = field(default_factory=list)  # they get placeholders
-    moving: list[str] = field(default_factory=list)  # a sentence for each server on its way
+    # What the executor does, in this order.
+    steps: Sequence[Step] = ()
+    stops: Sequence[Stop] = ()  # only the proposals that are due
+
+    # Which servers a drain may evict.
+    evictable: Set[str] = frozenset()  # the Pods whose eviction needs no turn
+    may_open: bool = False  # the disruption budget may let any one server go
+    offers: Sequence[Offer] = ()  # if the budget stays closed, the first that gets a turn holds
+
+    # Which idle Pods run (idle_pods.py).
+    guards: Mapping[str, Place] = field(default_factory=dict)  # by node, with one of its servers
+    homeless: Sequence[Place] = ()  # the servers that find no free node, and get placeholders
+
+    # What the operator's readiness and `curve health` say.
+    moving: Sequence[str] = ()  # a sentence for each server on its way, and each starting guard
     rollout: str = ""  # what the rollout waits for; empty once all servers are current and up
-    findings: list[Finding] = field(default_factory=list)
-    intentions: dict[str, str] = field(default_factory=dict)  # by Pod, for `curve health`
-    lost: set[str] = field(default_factory=set)  # the Pods whose nodes or disks are gone
+    findings: Sequence[Finding] = ()
+    intentions: Mapping[str, str] = field(default_factory=dict)  # what the operator will do, by Pod
+    lost: Set[str] = frozenset()  # the Pods whose nodes or disks are gone
 
-    def do(self, action: Do, place: Place, name: str = "", text: str | None = None) -> None:
-        self.steps.append(Step(action, place, name, text))
-
-    def stop(self, action: Do, place: Place, *first: Step, is_serving: bool = False) -> None:
-        """Proposes to stop one server."""
-        steps = [*first, Step(action, place)]
-        self.stops.append(Stop(place.uid, steps, [place], [place] * is_serving))
-
-    def seconds(self, *key: object) -> float:
-        """For how long every plan has asked for this key, or has kept it."""
-        began = self.since.setdefault(key, min(self.now, self.earlier.get(key, self.now)))
-        return self.now - began
-
-    def keep(self, subject: object) -> None:
-        """For a pass that cannot judge `subject`, with which the keys of its timers begin."""
-        self.since |= {key: at for key, at in self.earlier.items() if key[0] == subject}
+    # The planner's only memory, which the next pass gets (timers.py).
+    since: Mapping[Key, float] = field(default_factory=dict)

@@ -27,9 +27,11 @@ from kube_operator.places import (
     is_tied_to,
 )
 from kube_operator.servers.keeper import Keeper
+from kube_operator.servers.losses import overdue_nodes
 from kube_operator.servers.plan import Do, Plan
-from kube_operator.servers.planner import _overdue, make_plan
+from kube_operator.servers.planner import make_plan
 from kube_operator.servers.snapshot import Fate, Leader
+from kube_operator.servers.timers import Timers
 
 SERVING, CORDONED = NodeState(machine="old"), NodeState(is_cordoned=True)
 UNKNOWN = NodeState(ready="Unknown")
@@ -154,7 +156,7 @@ def test_only_a_sign_of_life_restarts_the_wait_for_a_deleted_node(answers, overd
         lives = {"a": life_of("a", {}, answer, NOW)}
         seen = replace(scene([place("a")]), lives=lives, unsure={"a"} if answer is None else set())
         since = make_plan(seen, since, 100 * number).since
-        found.append(_overdue(seen, Plan(100 * number, since)) == {"a"})
+        found.append(overdue_nodes(seen, Timers(since, 100 * number)) == {"a"})
     assert found == overdue
 
 
@@ -272,7 +274,7 @@ def test_the_report_has_each_pod_with_only_its_own_plans():
     places = [place("a", n, {STORE: f"id-{n}"}, pod_labels=marks[n]) for n in marks]
     keeper = Keeper(None, None, Mock(metaserver_ids=["", "m"]), "", None, None)
     keeper.seen = replace(scene([*places, place("a", "m-1")]), successors={1: "next"})
-    keeper.plan = Plan(NOW, {}, intentions={"l": "replaces it"}, lost={"l"})
+    keeper.plan = Plan(intentions={"l": "replaces it"}, lost={"l"})
     keeper._restarted = {"r": clock.monotonic()}
     pods = keeper.server_pods()
     assert [list(each.server_ids) for each in pods] == [["id-g"], ["id-r"], ["id-l"], ["m", "next"]]

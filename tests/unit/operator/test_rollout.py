@@ -10,7 +10,8 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.records.chunkservers import chunkserver_info
 from kube_operator.node_life import NodeState
 from kube_operator.places import MAY_STOP, STORE
-from kube_operator.servers.planner import EVICTION_SECONDS, make_plan
+from kube_operator.servers.drains import EVICTION_SECONDS
+from kube_operator.servers.planner import make_plan
 from kube_operator.servers.snapshot import Leader
 
 UP = chunkserver_info(pb.Chunkserver(state=pb.CHUNKSERVER_STATE_UP))

@@ -12,11 +12,11 @@ from unit.operator.world import events
 from unit.operator.world.world import Setting, World
 
 from curve_py.base import clock
-from kube_operator.servers import planner
+from kube_operator.servers import drains, stores
 from kube_operator.servers.executor import Executor
 from kube_operator.servers.leader import Metaservers
+from kube_operator.servers.progress import Move
 from kube_operator.servers.snapshot import Snapshot
-from kube_operator.servers.stores import Stores
 
 SEEDS = [int(each) for each in os.environ.get("OPERATOR_SEEDS", "").split()] or [
     *range(20),
@@ -66,13 +66,13 @@ def without_the_leaving(self, holder, stopping, _, take_turn=Metaservers.take_tu
 @pytest.mark.parametrize(
     ("bug", "plot", "complaint"),
     [
-        ((planner, "EVICTION_SECONDS", 0), events.drain_during_a_turn, "a drain follows"),
+        ((drains, "EVICTION_SECONDS", 0), events.drain_during_a_turn, "a drain follows"),
         ((Metaservers, "take_turn", nothing), events.anything, "a second failure domain"),
         ((Snapshot, "at_stake", []), events.anything, "the only copy"),
-        ((Stores, "keep", nothing), events.anything, "in vain"),
+        ((stores, "take_back", lambda *_: Move()), events.anything, "in vain"),
         ((Executor, "_check_unchanged", nothing), events.drain_during_a_turn, "a drain follows"),
         ((Metaservers, "take_turn", without_the_leaving), events.two_drains, "a second failure"),
-        ((planner, "_bring_back", nothing), events.death_in_mid_drain, "in vain"),
+        ((drains, "bring_back", lambda *_: []), events.death_in_mid_drain, "in vain"),
     ],
 )
 def test_the_sequences_catch_a_deliberate_bug(bug, plot, complaint, monkeypatch):
