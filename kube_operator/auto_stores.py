@@ -51,12 +51,11 @@ def free_nodes(
     surplus = sum(
         min(count, max(0, taken[name] - auto.per_node)) for name, count in portable.items()
     )
-    return sorted(
-        name
-        for name, state in nodes.items()
-        if auto.labels.items() <= state.labels.items() and admits(state, spec)
-        for _ in range(auto.per_node - taken[name])
-    )[surplus:]
+    lacking: list[str] = []
+    for name, state in nodes.items():
+        if auto.labels.items() <= state.labels.items() and admits(state, spec):
+            lacking += [name] * (auto.per_node - taken[name])
+    return sorted(lacking)[surplus:]
 
 
 def tend(

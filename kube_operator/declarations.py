@@ -55,8 +55,10 @@ class Declarations:
         self._applied_policies: dict[str, PolicyInfo] = {}
         self._thread = threading.Thread()
         self._due = 0.0
-        message = "The operator has not applied the chart's repositories and policies yet."
-        self._findings = [reported(_CODE, "", message, do(wait()))] * bool(repositories or policies)
+        self._findings: list[Finding] = []
+        if repositories or policies:
+            message = "The operator has not applied the chart's repositories and policies yet."
+            self._findings.append(reported(_CODE, "", message, do(wait())))
 
     def tend(self) -> list[Finding]:
         """Starts a pass if one is due, and returns the findings of the last one."""

@@ -196,8 +196,10 @@ class Founding:
     def _copy_successors(self, record: ConfigMap, claims: Sequence[PersistentVolumeClaim]) -> None:
         entries = (record.data or {}).items()
         successors = {key: each for key, each in entries if key not in (_FOUNDERS, RESTORING)}
+        if not successors:
+            return
         text = json.dumps(successors, sort_keys=True)
-        for claim in claims if successors else ():
+        for claim in claims:
             is_metaserver = marks_of(claim).get(COMPONENT_LABEL) == "metaserver"
             volume = volume_of(claim)
             if is_metaserver and volume and self._copies.get(volume) != text:

@@ -219,14 +219,16 @@ class Operator:
         if settings.host_directory:
             host_directories.provision(release, new, settings.host_class, settings.host_directory)
         note_starts(release, [place for place in places if place.final_name not in inheriting])
-        have_returned = [
-            auto.name in sets
-            and auto_stores.tend(
-                release, auto, pod_spec_of(sets[auto.name]), nodes, places, auto.ordinals(kept)
-            )
-            for auto in (auto_stores.AutoSet(**fields) for fields in settings.auto_stores)
-        ]
-        return all(have_returned)
+        have_all_returned = True
+        for fields in settings.auto_stores:
+            auto = auto_stores.AutoSet(**fields)
+            if auto.name not in sets:
+                have_all_returned = False
+                continue
+            spec = pod_spec_of(sets[auto.name])
+            if not auto_stores.tend(release, auto, spec, nodes, places, auto.ordinals(kept)):
+                have_all_returned = False
+        return have_all_returned
 
     def _form(
         self,

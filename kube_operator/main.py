@@ -312,6 +312,7 @@ def _promote(given: argparse.Namespace) -> int:
     from lightkube.resources.core_v1 import PersistentVolume
     from lightkube.resources.storage_v1 import StorageClass
 
+    from csi_driver.controller.mirrors.manifests import Manifest
     from csi_driver.controller.mirrors.promotion import manifests_of, promote_namespace
     from curve_py.client import Cluster
 
@@ -324,13 +325,9 @@ def _promote(given: argparse.Namespace) -> int:
         }
     addresses, tell = known["CURVE_METASERVERS"].split(","), partial(print, file=sys.stderr)
     with Cluster.connect(metaservers=addresses, secret=known["CURVE_SECRET_FILE"]) as cluster:
-        items = [
-            item
-            for mirror in promote_namespace(cluster, given.namespace, tell, force=given.force)
-            for item in manifests_of(
-                cluster, mirror, known["OPERATOR_DRIVER"], classes, bound, tell
-            )
-        ]
+        items: list[Manifest] = []
+        for mirror in promote_namespace(cluster, given.namespace, tell, force=given.force):
+            items += manifests_of(cluster, mirror, known["OPERATOR_DRIVER"], classes, bound, tell)
     if not items:
         tell("All of these volumes have their claims already.")
     print(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}, indent=2))

@@ -42,7 +42,9 @@ def refuse_places(
     """Like `refuse`, but raises ConflictError while it is too early to say."""
     refuse(release, nodes, {place.node for place in places if place.is_local})
     managed = {name for name, node in nodes.items() if node.manager}
-    for place in places if managed else ():
+    if not managed:
+        return
+    for place in places:
         may_be_there = place.node in managed or (place.is_metaserver and not place.node)
         if may_be_there and not place.is_portable:
             raise ConflictError(f"The claim of {place.name} has no volume yet.")

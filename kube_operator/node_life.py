@@ -138,18 +138,26 @@ def _has_successor(node: NodeState, nodes: Mapping[str, NodeState], now: float) 
 
 def admits(node: NodeState, pod: PodSpec) -> bool:
     """Whether the node serves, and its labels and taints let the scheduler put this Pod there."""
+    if not (_serves(node) and _has_required_labels(node, pod)):
+        return False
+    return not any(_keeps_away(taint, pod) for taint in node.taints)
+
+
+def _has_required_labels(node: NodeState, pod: PodSpec) -> bool:
+    if not (pod.nodeSelector or {}).items() <= node.labels.items():
+        return False
     terms = required_terms(pod)
-    return (
-        _serves(node)
-        and (pod.nodeSelector or {}).items() <= node.labels.items()
-        and any(all(_matches(each, node.labels) for each in term) for term in terms or [[]])
-        and all(
-            taint.key not in PRESSURE_TAINTS
-            and any(tolerates(each, taint) for each in pod.tolerations or ())
-            for taint in node.taints
-            if taint.effect != "PreferNoSchedule"
-        )
-    )
+    for term in terms:
+        if all(_matches(each, node.labels) for each in term):
+            return True
+    return not terms
+
+
+def _keeps_away(taint: Taint, pod: PodSpec) -> bool:
+    if taint.effect == "PreferNoSchedule":
+        return False
+    is_tolerated = any(tolerates(each, taint) for each in pod.tolerations or ())
+    return taint.key in PRESSURE_TAINTS or not is_tolerated
 
 
 def required_terms(pod: PodSpec | None) -> list[list[NodeSelectorRequirement]]:

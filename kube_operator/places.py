@@ -12,7 +12,7 @@ import uuid
 from collections.abc import Sequence
 from enum import StrEnum
 
-from lightkube.models.core_v1 import PodStatus
+from lightkube.models.core_v1 import ContainerStatus, PodStatus
 from lightkube.resources.apps_v1 import StatefulSet
 from lightkube.resources.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 
@@ -104,11 +104,8 @@ class Place:
         self.is_new = not (self.has_data or _STARTED_ON in self.notes)  # no server has started
         self.has_crashed = any(each.restartCount and not each.started for each in containers)
         # The claim has had data, but the server's last start found it empty.
-        self.has_found_no_data = not (self.is_new or self.has_data) and any(
-            state and state.terminated and state.terminated.exitCode == _NO_DATA_EXIT_CODE
-            for each in containers
-            for state in (each.state, each.lastState)
-        )
+        misses_data = not (self.is_new or self.has_data)
+        self.has_found_no_data = misses_data and any(map(_has_exited_without_data, containers))
 
     @property
     def ordinal(self) -> int:
@@ -132,6 +129,13 @@ class Place:
         revision = self.pod_notes.get(REVISION if self.heir_of else "controller-revision-hash")
         has_grown = self.pod_notes.get(GROWTH) == HAS_GROWN
         return has_grown or revision != statefulset.status.updateRevision
+
+
+def _has_exited_without_data(container: ContainerStatus) -> bool:
+    return any(
+        state and state.terminated and state.terminated.exitCode == _NO_DATA_EXIT_CODE
+        for state in (container.state, container.lastState)
+    )
 
 
 def places_of(claims: Sequence[PersistentVolumeClaim], pods: Sequence[Pod]) -> list[Place]:
@@ -168,9 +172,11 @@ def is_tied_to(volume: PersistentVolume, node: str) -> bool:
 def sole_values(volume: PersistentVolume) -> dict[str, str]:
     """The labels and fields of nodes for which the volume's affinity allows only one value."""
     affinity = volume.spec.nodeAffinity if volume.spec else None
-    return {
-        each.key: each.values[0]
-        for term in (affinity.required.nodeSelectorTerms if affinity and affinity.required else ())
-        for each in (*(term.matchExpressions or ()), *(term.matchFields or ()))
-        if each.operator == "In" and each.values and len(each.values) == 1
-    }
+    if not (affinity and affinity.required):
+        return {}
+    values = {}
+    for term in affinity.required.nodeSelectorTerms:
+        for each in (*(term.matchExpressions or ()), *(term.matchFields or ())):
+            if each.operator == "In" and each.values and len(each.values) == 1:
+                values[each.key] = each.values[0]
+    return values

@@ -57,7 +57,8 @@ class Access:
     def mounts_read_only(self) -> bool:
         """By its mount flags, whatever the attachment allows; the last one counts."""
         words = ",".join(self.mount_flags).split(",")
-        return [word for word in words if word in ("ro", "rw")][-1:] == ["ro"]
+        modes = [word for word in words if word in ("ro", "rw")]
+        return bool(modes) and modes[-1] == "ro"
 
     def attach_mode(self, readonly: bool = False) -> AttachMode:
         if readonly or self.reads_only:

@@ -12,14 +12,13 @@ from kube_operator.move_in.record import LABEL, Plan
 def users_of(api: Api, plan: Plan) -> list[Json]:
     """The Pods that use the claim or may yet do so, without the copier."""
     unfinished = "status.phase!=Succeeded,status.phase!=Failed"
-    return [
-        pod
-        for pod in api.items(api.pods, fieldSelector=unfinished, labelSelector=f"!{LABEL}")
-        if any(
-            volume.get("persistentVolumeClaim", {}).get("claimName") == plan.name
-            for volume in pod["spec"].get("volumes", [])
-        )
-    ]
+    pods = api.items(api.pods, fieldSelector=unfinished, labelSelector=f"!{LABEL}")
+    return [pod for pod in pods if _uses_claim(pod, plan.name)]
+
+
+def _uses_claim(pod: Json, name: str) -> bool:
+    volumes = pod["spec"].get("volumes", [])
+    return any(each.get("persistentVolumeClaim", {}).get("claimName") == name for each in volumes)
 
 
 def note_users(plan: Plan, users: list[Json]) -> None:

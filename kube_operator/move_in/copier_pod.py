@@ -139,6 +139,10 @@ def _failure(status: Json) -> str:
 
 
 def _warnings(api: Api, *names: str) -> str:
-    path, selector = f"{api.namespaced}/events", "type=Warning,involvedObject.name="
-    latest = (event for n in names for event in api.items(path, fieldSelector=selector + n)[-1:])
-    return " ".join(event.get("message", "") for event in latest)
+    """The latest warning about each of these objects."""
+    messages = []
+    for name in names:
+        selector = f"type=Warning,involvedObject.name={name}"
+        if events := api.items(f"{api.namespaced}/events", fieldSelector=selector):
+            messages.append(events[-1].get("message", ""))
+    return " ".join(messages)

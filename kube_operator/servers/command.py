@@ -59,8 +59,9 @@ class Replacement:
                 )
         stores = [store for store in stores if store.life != "removed"]  # by an earlier run
         retiring.check_dispensable(self.cluster, [store.store_id for store in stores])
-        for place in (each for each in places if each.is_metaserver):
-            leader.check_majority_without(place)
+        for place in places:
+            if place.is_metaserver:
+                leader.check_majority_without(place)
         if must_share:
             self._let_replicas_share(node)
         for store in stores:
@@ -109,11 +110,11 @@ class Replacement:
         if len(taken) >= max((pool.replica_count for pool in self.cluster.pools()), default=0):
             return False
         nodes = self.release.nodes()
-        return any(
-            (fitting := {name for name, each in nodes.items() if admits(each, spec)})
-            and fitting <= taken
-            for spec in self._specs(places)
-        )
+        for spec in self._specs(places):
+            fitting = {name for name, each in nodes.items() if admits(each, spec)}
+            if fitting and fitting <= taken:
+                return True
+        return False
 
     def _let_replicas_share(self, node: str) -> None:
         """The metaservers rebuild nothing on a shared node while a pool forbids that (R26)."""
@@ -130,8 +131,9 @@ class Replacement:
 
 
 def _check_are_down(stores: Sequence[ChunkserverInfo]) -> None:
-    for store in (each for each in stores if each.state == "up" and each.life != "removed"):
-        raise ConflictError(
-            f"The chunkserver {store.name} on {store.server} is up, so its disk is not lost.",
-            "If the node has been replaced already, `curve health` shows the progress.",
-        )
+    for store in stores:
+        if store.state == "up" and store.life != "removed":
+            raise ConflictError(
+                f"The chunkserver {store.name} on {store.server} is up, so its disk is not lost.",
+                "If the node has been replaced already, `curve health` shows the progress.",
+            )

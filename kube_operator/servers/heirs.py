@@ -53,10 +53,13 @@ class Heirs:
         for kind, claim in self._claims(heir.name).items():
             volume, target = volume_of(claim), targets.get(kind)
             self._reserve(volume, f"{kind}-{heir.final_name}")
-            is_bound &= volume_of(target) == volume
-            old += [target] if target and volume_of(target) not in ("", volume) else []
-        for key in DATA_NOTES if is_bound else ():
-            self.release.mark(targets["data"], key, heir.notes.get(key))
+            if volume_of(target) != volume:
+                is_bound = False
+            if target and volume_of(target) not in ("", volume):
+                old.append(target)
+        if is_bound:
+            for key in DATA_NOTES:
+                self.release.mark(targets["data"], key, heir.notes.get(key))
         return old, is_bound
 
     def _reserve(self, volume: str, claim: str) -> None:

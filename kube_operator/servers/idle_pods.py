@@ -79,8 +79,11 @@ class IdlePods:
                 patch = {"spec": {"containers": [{"name": _GUARD, "image": image}]}}
                 with unless_gone():
                     release.patch(Pod, name, patch)
-        for name, place in (each for each in wanted.items() if each[0] not in found):
-            idle = _idle_spec([_GUARD], server := seen.spec_of(place))
+        for name, place in wanted.items():
+            if name in found:
+                continue
+            server = seen.spec_of(place)
+            idle = _idle_spec([_GUARD], server)
             idle.nodeName, idle.priorityClassName = place.node, server.priorityClassName
             if error := self._create(name, _GUARD, idle):
                 refusals[place.node] = error

@@ -63,10 +63,12 @@ class Keeper:
         )
         self._refusals = executor.refusals
         executor.execute(self.plan)
-        self._is_rolled_out &= seen.is_applied and not outdated_places(seen)
-        for stop in (each for each in executor.stopped if each.subject == ROLLOUT):
-            self._restarted = {place.name: clock.monotonic() for place in stop.freed}
-            return f"Restarted {', '.join(self._restarted)}."
+        if self._is_rolled_out and (not seen.is_applied or outdated_places(seen)):
+            self._is_rolled_out = False
+        for stop in executor.stopped:
+            if stop.subject == ROLLOUT:
+                self._restarted = {place.name: clock.monotonic() for place in stop.freed}
+                return f"Restarted {', '.join(self._restarted)}."
         if self.plan.moving or (self.plan.rollout and not self._is_rolled_out):
             return f"Waiting: {self._refusals.get(ROLLOUT, self.plan.rollout)}"
         try:

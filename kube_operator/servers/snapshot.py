@@ -161,14 +161,15 @@ class Snapshot:
         """The servers that may have an only copy on a node's own disk. Any node can be tainted
         for deletion and drained between two passes, so it does not matter who manages it.
         """
-        return [
-            place
-            for place in self.places
-            if (self.metaserver_count == 1 if place.is_metaserver else 1 in self.replica_counts)
-            if place.is_local
-            and place.node in self.nodes
-            and self.replace_after_seconds is not None
-        ]
+        if self.replace_after_seconds is None:
+            return []
+        local = [place for place in self.places if place.is_local and place.node in self.nodes]
+        return [place for place in local if self._may_have_only_copy(place)]
+
+    def _may_have_only_copy(self, place: Place) -> bool:
+        if place.is_metaserver:
+            return self.metaserver_count == 1
+        return 1 in self.replica_counts
 
     def _has_new_disk(self, place: Place, is_due: bool) -> bool:
         """A disk that is not mounted looks empty too, so the machine must show a further sign."""
@@ -199,8 +200,10 @@ class Snapshot:
         siblings = {each.uid for each in stores if each.node == place.node}
         others = [each for each in stores if siblings.isdisjoint({each.uid, each.heir_of})]
         taken = {each.node for each in others}
-        unplaced = (each.notes.get(OFFERED_NODES, "") for each in others if not each.node)
-        promised = {name for names in unplaced for name in names.split()}
+        promised: set[str] = set()  # to heirs that the scheduler has yet to place
+        for each in others:
+            if not each.node:
+                promised.update(each.notes.get(OFFERED_NODES, "").split())
         candidates = [name for name in self.admitting(place) if name not in promised]
         if free := [name for name in candidates if name not in taken]:
             return free

@@ -50,8 +50,10 @@ def promote_namespace(
             tell(f"Mirror '{each.name}' has no complete round, so its claims are missing.")
             continue
         promoted.append(mirror)
-        age = f" Its data is {format_duration(math.ceil(mirror.lag_seconds))} old."
-        tell(f"This cluster is the primary of mirror '{each.name}'.{age * is_forced}")
+        message = f"This cluster is the primary of mirror '{each.name}'."
+        if is_forced:
+            message += f" Its data is {format_duration(math.ceil(mirror.lag_seconds))} old."
+        tell(message)
         for line in mirror.missing:
             tell(line)
     return promoted

@@ -61,9 +61,10 @@ class GroupController(GroupControllerServicer):
             given, present = set(request.snapshot_ids), set(map(id_of, members))
             if present - given:
                 raise _mismatch(request.group_snapshot_id, members)
-            for snapshot_id in given - present if members else ():
-                if await find_snapshot(self._client, snapshot_id):
-                    raise _mismatch(request.group_snapshot_id, members)
+            if members:
+                for snapshot_id in given - present:
+                    if await find_snapshot(self._client, snapshot_id):
+                        raise _mismatch(request.group_snapshot_id, members)
             for snapshot in members:
                 await delete_snapshot(self._client, snapshot)
         return csi.DeleteVolumeGroupSnapshotResponse()
