@@ -71,7 +71,7 @@ class Pools:
         return pool
 
     async def uuid_of(self, volume_id: int) -> str:
-        """Of a volume of this cluster, whether or not there is one."""
+        """The UUID that a volume with this id has in this cluster, whether or not it exists."""
         if not self._cluster_id:
             info = await self._client.call("GetClusterInfo", pb.GetClusterInfoRequest())
             self._cluster_id = info.cluster_id

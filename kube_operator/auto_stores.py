@@ -31,7 +31,7 @@ class AutoSet:
     per_node: int = 1  # the chunkservers that each of them is to have
 
     def ordinals(self, claims: Iterable[str]) -> set[int]:
-        """Of those claims, given by name, that belong to this set."""
+        """The ordinals of those claims, given by name, that belong to this set."""
         parts = (claim.rpartition("-") for claim in claims)
         return {int(last) for rest, _, last in parts if rest == f"data-{self.name}"}
 

@@ -88,7 +88,7 @@ def pod_obstacle(pod: Pod) -> str:
 
 
 def movable(tenants: Sequence[Tenant]) -> list[Tenant]:
-    """Those that may move, and share no volume with one that stays."""
+    """The tenants that may move, and share no volume with a tenant that stays."""
     moving = [each for each in tenants if not each.obstacle]
     while True:
         kept = {handle for each in tenants if each not in moving for handle in each.handles}

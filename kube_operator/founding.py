@@ -93,7 +93,7 @@ class Record:
         self.release.patch(ConfigMap, self.name, patch)
 
     def successors(self) -> dict[int, str]:
-        """Their ids, by ordinal."""
+        """The ids of the metaservers' successors, by ordinal."""
         data = (record.data if (record := self.read()) else None) or {}
         return {n: data[given] for n, given in enumerate(self.metaserver_ids) if given in data}
 

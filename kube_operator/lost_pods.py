@@ -151,7 +151,7 @@ class LostPods:
         return next((h for h in handles if h and h.volume_id == trouble.volume_id), None)
 
     def _replace(self, node: str, pod: Pod) -> str:
-        """Returns why it has not."""
+        """Returns why the Pod was not replaced; empty if it was."""
         noted = marks_of(self._api.get(Node, node)).get(ROUNDS, "")
         due_at, note = next_round(pod, noted, now := time.time())
         if now < due_at:

@@ -242,6 +242,6 @@ def _mark(release: Release, node: str, **metadata: Mapping[str, str | None]) -> 
 
 
 def _is_ready(pod: Pod) -> bool:
-    """By its containers, since the Pod's own condition also falls when its node is silent."""
+    """Judges by the containers, because the Pod's own condition also falls on a silent node."""
     containers = (pod.status.containerStatuses if pod.status else None) or []
     return bool(containers) and all(each.ready for each in containers)

@@ -161,7 +161,7 @@ def _keeps_away(taint: Taint, pod: PodSpec) -> bool:
 
 
 def required_terms(pod: PodSpec | None) -> list[list[NodeSelectorRequirement]]:
-    """Of its node affinity. A node must match all of one of them."""
+    """The terms of the Pod's node affinity. A node must meet all requirements of one term."""
     affinity = pod.affinity.nodeAffinity if pod and pod.affinity else None
     required = affinity.requiredDuringSchedulingIgnoredDuringExecution if affinity else None
     return [term.matchExpressions or [] for term in required.nodeSelectorTerms] if required else []

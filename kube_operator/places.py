@@ -23,12 +23,12 @@ from kube_operator.release import COMPONENT_LABEL, Release, unless_gone
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
 # The operator's notes on a claim.
 STORE = "curve.storage/store-id"
-MACHINE = "curve.storage/machine"  # on which its server last answered (NodeState.machine)
-BOOT = "curve.storage/boot"  # of that machine, in which its server last answered
+MACHINE = "curve.storage/machine"  # the NodeState.machine on which its server last answered
+BOOT = "curve.storage/boot"  # that machine's boot id when its server last answered
 LEAVING = "curve.storage/leaving"  # its Phase, and when that began in seconds since 1970
 HEIR_OF = "curve.storage/heir-of"  # the UID of the claim that it is to replace
-OFFERED_NODES = "curve.storage/offered-nodes"  # among which the scheduler chooses for an heir
-HANDS_OVER = "curve.storage/hands-over"  # the same for an heir that is handing over
+OFFERED_NODES = "curve.storage/offered-nodes"  # the nodes that an heir may be scheduled on
+HANDS_OVER = "curve.storage/hands-over"  # like LEAVING, on an heir that is handing over
 _STARTED_ON = "curve.storage/started-on"
 _DISK = "curve.storage/disk"  # local or network
 DATA_NOTES = (_STARTED_ON, _DISK, STORE, MACHINE, BOOT)  # they follow a volume to another claim
@@ -119,7 +119,7 @@ class Place:
 
     @property
     def successor_id(self) -> str:
-        """Of the metaserver that replaces this one. A repetition arrives at the same id."""
+        """The id of the metaserver that replaces this one. A repetition arrives at the same id."""
         return str(uuid.uuid5(uuid.UUID(self.uid), "successor"))
 
     def is_outdated(self, statefulset: StatefulSet) -> bool:
@@ -150,7 +150,9 @@ def places_of(claims: Sequence[PersistentVolumeClaim], pods: Sequence[Pod]) -> l
 
 
 def note_starts(release: Release, places: Sequence[Place]) -> None:
-    """Also gives and withdraws the permits."""
+    """Notes on each claim where its server has started and which kind of disk it has. It also gives
+    and withdraws the Pods' permits to begin empty.
+    """
     for place in places:
         if place.pod:
             is_new = place.is_new and not place.is_deleted

@@ -131,13 +131,15 @@ class Release:
         return list(self.api.list(Pod, namespace=self.namespace, labels=labels))
 
     def statefulsets(self) -> dict[str, StatefulSet]:
-        """Those of the servers. Kubernetes itself restarts the gateways."""
+        """The servers' StatefulSets, by name. Kubernetes itself restarts the gateways."""
         labels: LabelSelector = {**self.labels}
         listed = self.api.list(StatefulSet, namespace=self.namespace, labels=labels)
         return {name_of(each): each for each in listed if _component(each) in SERVERS}
 
     def are_applied(self, statefulsets: Iterable[StatefulSet]) -> bool:
-        """They are not while Helm is between two revisions."""
+        """Whether all StatefulSets have this operator's values, which is not so while Helm is
+        between two revisions.
+        """
         return self.statefulset_count == sum(
             marks_of(each).get(_VALUES_ANNOTATION) == self.values_digest
             for each in statefulsets

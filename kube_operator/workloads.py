@@ -22,7 +22,7 @@ class Workloads:
     driver_name: str
 
     def pods_on(self, node: str) -> Iterator[Pod]:
-        """Those that have not finished."""
+        """The Pods of all namespaces on this node that have not finished."""
         listed = self.api.list(Pod, namespace="*", fields={"spec.nodeName": node})
         return (pod for pod in listed if not has_ended(pod))
 

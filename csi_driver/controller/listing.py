@@ -85,7 +85,7 @@ def _parse_token(token: str) -> tuple[int, tuple[int, int]]:
 async def _entries_of(
     client: AsyncMetaClient, volume: pb.Volume
 ) -> dict[int, csi.ListVolumesResponse.Entry]:
-    """By directory id, in rising order; the volume itself has 0."""
+    """The volume's entries by directory id, in rising order. The volume itself has the id 0."""
     if not volume.is_share:
         return {0: describe_volume(volume)}
     share = await find_share(client, ShareHandle(volume.id, volume.uuid))

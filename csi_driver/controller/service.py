@@ -410,7 +410,7 @@ class Controller(SnapshotController):
         return volume
 
     async def _volume(self, text: str) -> pb.Volume | None:
-        """By its CSI id; None also for ids of other drivers and clusters."""
+        """Finds a volume by its CSI id. Ids of other drivers and clusters give None too."""
         handle = parse_handle(text)
         return await find_volume(self._client, handle) if handle else None
 
@@ -426,7 +426,9 @@ class Controller(SnapshotController):
         return volume
 
     async def _may_fence(self, handle: Handle) -> bool:
-        """Not the server of a share, which a PersistentVolume may name by a wrong id."""
+        """A share's server must not be fenced, and a PersistentVolume may name its volume by
+        mistake.
+        """
         volume = await self._volume(str(handle))
         if volume is not None:
             return not volume.is_share
@@ -436,7 +438,9 @@ class Controller(SnapshotController):
 def _place(
     request: csi.ControllerPublishVolumeRequest | csi.ControllerUnpublishVolumeRequest,
 ) -> str:
-    """Of a shared volume many nodes come at the same time, and wait for nobody."""
+    """The call's in-flight key. It names the node, so that the nodes of a shared volume do not wait
+    for each other.
+    """
     return f"{request.volume_id} {request.node_id}"
 
 

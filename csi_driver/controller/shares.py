@@ -254,7 +254,7 @@ class ShareController:
 
 
 def _is_ready(share: pb.Share) -> bool:
-    """Of a record with one directory."""
+    """Whether the directory is ready. The record must have only that one directory."""
     return share.directories[0].ready
 
 

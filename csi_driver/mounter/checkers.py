@@ -120,7 +120,9 @@ def _repair_xfs(device: str, transcript: _Transcript) -> None:
 
 
 def _replay_log(device: str, transcript: _Transcript) -> bool:
-    """Only the kernel can. Returns False for damage, and raises CommandError for other causes."""
+    """Lets the kernel replay the XFS log, which no program can do. Returns False if the log is
+    damaged, and raises CommandError for other causes.
+    """
     try:
         with mount_api.configured("xfs", ["nouuid"], device):
             transcript.note("The kernel has replayed the log.")

@@ -87,8 +87,9 @@ def _read_edges(device: str) -> None:
 def make_file_system(
     device: str, kind: str, uuid: str, options: Sequence[str] = (), seconds: float = LONG_SECONDS
 ) -> None:
-    """Of whatever an earlier attempt has left nothing stays. Raises "refused" where anything is
-    that may have been used: the metaservers can have forgotten it (docs/guides/recovery.md).
+    """Formats the device, over the remains of an interrupted attempt. Raises "refused" if it has
+    content that may have been used, because the metaservers can have forgotten that use
+    (docs/guides/recovery.md).
     """
     if found := _content(device, seconds):
         raise CommandError("refused", f"{device} has {found} on it: no file system is made there.")
@@ -137,14 +138,14 @@ def allocate_log(device: str, kind: str, seconds: float = QUICK_SECONDS) -> None
 
 
 def _log_offsets(device: str, kind: str, seconds: float) -> list[int]:
-    """Of blocks of the volume, in bytes."""
+    """The byte offsets of the volume's blocks that hold the file system's log or journal."""
     size, blocks = (xfs.log_blocks if kind == "xfs" else ext4.journal_blocks)(device, seconds)
     return sorted({block * size // BLOCK_BYTES * BLOCK_BYTES for block in blocks})
 
 
 def check(device: str, kind: str, seconds: float = CHECK_SECONDS) -> None:
-    """Before it is mounted for writing. xfs replays its log when it is mounted, and checks then.
-    Raises "damaged", and "refused" for one that is in use.
+    """Checks a file system before it is mounted for writing. XFS checks itself when the mount
+    replays its log. Raises "damaged", or "refused" if the device is in use.
     """
     check_unclaimed(device)
     if kind == "ext4":
@@ -241,7 +242,7 @@ def keeps_free_space(target: str) -> bool:
 
 
 def _note(target: str, attribute: str, value: bytes) -> None:
-    """Before something is mounted on `target`."""
+    """Sets an extended attribute of `target`. Call it before anything is mounted there."""
     with contextlib.suppress(OSError):  # the node's file system may have no extended attributes
         os.setxattr(target, attribute, value, follow_symlinks=False)
 
@@ -414,13 +415,17 @@ def _of_os_error(path: str, error: OSError) -> CommandError:
 
 
 def canonical(path: str) -> str:
-    """As the mount table writes it; what is at its end is not looked at: it may be dead."""
+    """The path as the mount table writes it. Its last part is not resolved, because a dead mount
+    may be there.
+    """
     directory, name = os.path.split(os.path.normpath(path))
     return os.path.join(os.path.realpath(directory), name)
 
 
 def make_directory(path: str) -> None:
-    """An empty one to mount on, with those above it. Raises "occupied" for anything else there."""
+    """Creates an empty directory to mount on, with its parents. Raises "occupied" if something else
+    is at that path.
+    """
     with _of_making(path):
         Path(path).parent.mkdir(mode=0o750, parents=True, exist_ok=True)
         try:
@@ -433,9 +438,9 @@ def make_directory(path: str) -> None:
 
 
 def renew_directory(path: str) -> None:
-    """An empty one that nothing is mounted on here: removed, and made again. Whoever has copied the
-    mounts of this node (a pod with a path of the node) has what was mounted there until then, and
-    the device would stay in use.
+    """Removes an unused mount point and creates it again. Otherwise a Pod that has copied this
+    node's mounts through a host path would keep the earlier mount, and the device would stay in
+    use.
     """
     with contextlib.suppress(OSError):  # it is not there, not empty, or something is mounted
         found = os.lstat(path)
@@ -446,7 +451,7 @@ def renew_directory(path: str) -> None:
 
 
 def make_file(path: str) -> None:
-    """An empty one to mount a device on, with the directories above it."""
+    """Creates an empty file to mount a device on, with its parent directories."""
     with _of_making(path):
         Path(path).parent.mkdir(mode=0o750, parents=True, exist_ok=True)
         try:

@@ -24,7 +24,7 @@ _OF_THE_PROGRAM = re.compile(
 
 
 def split_options(flags: list[str]) -> list[str]:
-    """One option each; a flag may hold several."""
+    """Splits mount flags into single options, because one flag may hold several."""
     return [option for flag in flags for option in _OPTION.findall(flag)]
 
 

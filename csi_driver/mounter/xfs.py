@@ -40,7 +40,7 @@ class Layout:
 
 
 def read_layout(target: str, seconds: float) -> Layout:
-    """Of the file system that is mounted at `target`."""
+    """Reads the layout of the file system that is mounted at `target`."""
     # Not xfs_info: it queries every loop device of the node, and hangs on one that does not answer.
     _, output = run(["xfs_growfs", "-n", target], seconds)
     group = re.search(r"agsize=(\d+) blks", output)

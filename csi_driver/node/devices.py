@@ -34,7 +34,7 @@ _AGENT_SECONDS = 1.0  # how long a missing agent may delay the upkeep of other d
 
 
 class Owner(Enum):
-    """Of a mount."""
+    """The volume to which a mount belongs, compared with the volume of a request."""
 
     VOLUME = auto()
     ANOTHER = auto()  # not to be touched
@@ -53,7 +53,7 @@ class Devices:
         self._majors = {m: kind for kind, source in self._sources.items() for m in source.majors}
 
     async def node_id(self) -> str:
-        """What the agent attaches as."""
+        """The node id under which the agent attaches volumes."""
         return await self._agent.node_id()
 
     async def all(self) -> list[pb.Device]:
@@ -73,7 +73,9 @@ class Devices:
         return found
 
     def handle_of(self, device: pb.Device) -> Handle:
-        """Of a device that `all` has returned. Only the agent lists devices without a number."""
+        """The handle of a device that `all` has returned. Only the agent lists devices without a
+        number.
+        """
         transport = self._majors.get(device.major, Transport.AGENT)
         is_encrypted = is_mapping(device.device)
         if device.device_type:  # which the agent's devices all have
@@ -90,7 +92,7 @@ class Devices:
         return device
 
     async def attach(self, handle: Handle, mode: AttachMode) -> pb.Device:
-        """By virtue of the volume's publication to this node. Raises CsiError, CurveError."""
+        """Attaches a volume that is published to this node. Raises CsiError, CurveError."""
         device = await self._sources[handle.transport].attach(handle, mode)
         if device.state != pb.DEVICE_STATE_LOST:
             await self._check_volume(device, handle)
@@ -173,7 +175,9 @@ class Devices:
         ]
 
     async def owner(self, mount: Mount, path: str, handle: Handle) -> Owner:
-        """Whose it is that is mounted at `path`, uppermost. Raises CsiError when that hangs."""
+        """The owner of `mount`, the uppermost one at `path`. Raises CsiError if that
+        mount hangs.
+        """
         source = self._sources[handle.transport]
         if await self._has_vanished(mount.device):
             return Owner.NOBODY
@@ -243,7 +247,7 @@ class Devices:
         return kind == "missing"
 
     async def refresh(self, handle: Handle, passphrase: Passphrase | None = None) -> pb.Device:
-        """With the volume's size as of now."""
+        """Gives the device the size that the volume has now, and returns the device."""
         device = await self._sources[handle.transport].refresh(handle)
         if not handle.encrypted:
             return device

@@ -125,7 +125,9 @@ class LostMounts:
     async def _faults(
         self, uses: dict[str, _Use], mounts: dict[str, Mount], devices: dict[str, agent_pb2.Device]
     ) -> dict[str, Fault]:
-        """By target. All mounts are asked at once, so that the waits for silent ones overlap."""
+        """The faults by target. All mounts are asked at once, so that the waits for silent ones
+        overlap.
+        """
         questions = (
             self._check.fault_of(use.handle, mounts[target], devices.get(use.handle.uuid))
             for target, use in uses.items()
@@ -138,7 +140,7 @@ class LostMounts:
 
 
 def _uses(targets: list[str], driver_name: str) -> dict[str, _Use]:
-    """Those at which a Pod has a volume of this driver. Blocks."""
+    """Finds the targets at which a Pod has a volume of this driver. Blocks."""
     found = {}
     for target in targets:
         for pattern, directory in _TARGETS.items():

@@ -29,7 +29,7 @@ class Fault:
 
     @property
     def condition(self) -> str:
-        """For the kubelet."""
+        """The text of the volume condition that the kubelet gets."""
         loss = "The volume was taken away: " if self.kind == DeviceTrouble.KIND_LOST else ""
         return f"{loss}{self.reason} Delete the Pods that use it on this node."
 

@@ -237,7 +237,9 @@ class Node(NodeServicer):
         return device
 
     async def _is_published(self, handle: Handle, target: str, reads_only: bool) -> bool:
-        """At `target` already; dead remains are taken away. Raises CsiError for other things."""
+        """Whether the volume is mounted at `target` already. It removes dead mounts there, and
+        raises CsiError if something else is mounted.
+        """
         while found := await self._mounter.mounts(target):
             owner = await self._devices.owner(found[-1], target, handle)
             if owner is Owner.ANOTHER:
@@ -443,7 +445,7 @@ class Node(NodeServicer):
         return await self._path(path, "volume_path") if path.startswith("/") else path
 
     async def _path(self, path: str, name: str) -> str:
-        """As the mount table writes it."""
+        """Checks a path of a request, and returns it as the mount table writes it."""
         _need(path, name)
         if not os.path.isabs(path) or "\0" in path:
             raise invalid(f"{name} is not an absolute path: {path!r}.")
@@ -478,7 +480,9 @@ def _has_file_system(mount: Mount, request: csi.NodePublishVolumeRequest, access
 def _mode_of(
     request: csi.NodeStageVolumeRequest | csi.NodePublishVolumeRequest, access: Access
 ) -> AttachMode:
-    """As the volume was published: of a claim's access modes the kubelet says only the first."""
+    """The mode in which the volume was published. The kubelet passes only the first of a claim's
+    access modes, so the publish context decides.
+    """
     context = request.publish_context
     if CONTEXT_MODE not in context:
         return access.attach_mode(context.get(CONTEXT_READ_ONLY) == "true")

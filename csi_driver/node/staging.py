@@ -203,7 +203,7 @@ class Staging:
         await self._devices.detach(handle, force=True)
 
     async def _mark_raw(self, volume: pb.Volume, mode: AttachMode) -> None:
-        """From now on nobody can tell what is on it."""
+        """Records that the volume is used as a raw device, after which its content is unknown."""
         if mode is not AttachMode.READ_ONLY and volume.content in _UNTOUCHED:
             await self._mark(volume, pb.VOLUME_CONTENT_RAW)
 
@@ -276,7 +276,7 @@ class Staging:
             await self._mark(volume, _CONTENT_OF[wanted])
 
     async def _grow_unmounted(self, device: agent_pb2.Device) -> None:
-        """Where an ext4 does not grow while it is mounted."""
+        """Grows an ext4 on a node that cannot grow it mounted. A failure is only logged."""
         try:
             await self.growth.grow_unmounted(device)
         except CsiError as error:

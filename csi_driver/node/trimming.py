@@ -120,7 +120,7 @@ class Trimming:
         )
 
     async def _trim(self, device: agent_pb2.Device, mount: Mount, watched: _Watched) -> None:
-        """From where the last one had to end, slice by slice."""
+        """Trims the mount slice by slice, beginning where the last trim had to stop."""
         key = str(self._devices.handle_of(device))
         trimmed_bytes, busy_seconds, steps, step_bytes = 0, 0.0, 1, 0
         try:

@@ -44,7 +44,7 @@ _log = logging.getLogger(__name__)
 
 
 _QUICK_SECONDS = 1.0  # between two looks at a volume that may be full soon
-_NEAR_PERCENT = 10  # so close to its threshold
+_NEAR_PERCENT = 10  # a volume this close to its threshold may be full soon
 _LATELY_SECONDS = 60.0
 _FORMATTED = (pb.VOLUME_CONTENT_EXT4, pb.VOLUME_CONTENT_XFS)
 _LOG_BYTES = 128 << 20  # statfs counts neither the log, nor some percent for inode tables
@@ -153,7 +153,9 @@ class Upkeep:
         device: agent_pb2.Device,
         work: Coroutine[Any, Any, None],
     ) -> None:
-        """Unless the same is being done for the volume. Failures are logged."""
+        """Starts the work, unless `tasks` has a task for the volume already. Failures are
+        logged.
+        """
 
         async def logged() -> None:
             try:
@@ -226,7 +228,7 @@ class Upkeep:
         _log.info("a lost device is detached", extra={"volume": str(handle)})
 
     async def _is_published(self, handle: Handle) -> bool:
-        """To this node."""
+        """Whether the volume is published to this node."""
         try:
             volume = await self._client.call(
                 "GetVolume", pb.GetVolumeRequest(volume_id=handle.volume_id)

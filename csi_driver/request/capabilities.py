@@ -55,7 +55,9 @@ class Access:
 
     @property
     def mounts_read_only(self) -> bool:
-        """By its mount flags, whatever the attachment allows; the last one counts."""
+        """Whether the last of the mount flags `ro` and `rw` is `ro`, whatever the attachment
+        allows.
+        """
         words = ",".join(self.mount_flags).split(",")
         modes = [word for word in words if word in ("ro", "rw")]
         return bool(modes) and modes[-1] == "ro"
@@ -133,7 +135,7 @@ def _mode_name(mode: csi.VolumeCapability.AccessMode.Mode) -> str:
 def parse_accesses(
     capabilities: Iterable[csi.VolumeCapability], file_system: str = "", *, of_share: bool = False
 ) -> tuple[Access, ...]:
-    """Of a volume; at least one. Raises CsiError."""
+    """Parses the capabilities of a volume, which must have at least one. Raises CsiError."""
     accesses = tuple(parse_access(each, file_system, of_share=of_share) for each in capabilities)
     if not accesses:
         raise invalid("The request has no volume capabilities.")

@@ -28,7 +28,7 @@ def check_range(wanted: csi.CapacityRange) -> None:
 
 
 def size_for(wanted: csi.CapacityRange, file_system: str) -> int:
-    """Of a new volume. Raises CsiError (OUT_OF_RANGE) when no size fits."""
+    """The size of a new volume. Raises CsiError (OUT_OF_RANGE) when no size fits."""
     check_range(wanted)
     least = max(wanted.required_bytes, _LEAST_BYTES[file_system])
     if not wanted.required_bytes:
@@ -37,8 +37,8 @@ def size_for(wanted: csi.CapacityRange, file_system: str) -> int:
 
 
 def clone_size(wanted: csi.CapacityRange, file_system: str, source_bytes: int) -> int:
-    """Of a copy. A request for less than the source has gets the source's size, because a volume
-    may be larger than its claim says. Raises CsiError (OUT_OF_RANGE).
+    """The size of a copy. A request for less than the source has gets the source's size, because a
+    volume may be larger than its claim says. Raises CsiError (OUT_OF_RANGE).
     """
     if wanted.limit_bytes and source_bytes > wanted.limit_bytes:
         raise out_of_range(
@@ -50,7 +50,7 @@ def clone_size(wanted: csi.CapacityRange, file_system: str, source_bytes: int) -
 
 
 def grown_size(wanted: csi.CapacityRange, size_bytes: int) -> int:
-    """Of a volume that has `size_bytes` now. Raises CsiError."""
+    """The new size of a volume that has `size_bytes` now. Raises CsiError."""
     check_range(wanted)
     if not wanted.required_bytes and not wanted.limit_bytes:
         raise invalid("The request does not say how large the volume is to be.")

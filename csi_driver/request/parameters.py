@@ -62,7 +62,7 @@ class AutoGrow:
 
 @dataclass(frozen=True, slots=True)
 class DirectoryClass:
-    """Of a StorageClass whose claims are directories of one share."""
+    """The parameters of a StorageClass whose claims are directories of one share."""
 
     share: str
     share_bytes: int  # 0: the share is not created by a claim
@@ -79,7 +79,7 @@ class DirectoryClass:
 
 @dataclass(frozen=True, slots=True)
 class Attributes:
-    """Of a VolumeAttributesClass, checked."""
+    """The checked parameters of a VolumeAttributesClass."""
 
     limits: Mapping[str, int]  # by field of QosLimits
     pool: str  # empty: it names none
@@ -101,7 +101,7 @@ class Attributes:
 
 @dataclass(frozen=True, slots=True)
 class Parameters:
-    """Of CreateVolume, checked."""
+    """The checked parameters of a CreateVolume request."""
 
     class_pool: str = ""  # of the StorageClass
     attributes_pool: str = ""  # of the VolumeAttributesClass
@@ -125,7 +125,9 @@ class Parameters:
 
     @property
     def pool(self) -> str:
-        """Of a new volume; empty: the default. An existing one may have moved."""
+        """The pool for a new volume, or empty for the default. An existing volume may
+        have moved.
+        """
         return self.attributes_pool or self.class_pool
 
     @property
@@ -327,12 +329,12 @@ def _limits(given: Mapping[str, str]) -> dict[str, int]:
 
 
 def parse_transport(given: Mapping[str, str]) -> Transport:
-    """Of parameters or of a volume_context. Raises CsiError."""
+    """`given` is a class's parameters or a volume_context. Raises CsiError."""
     return Transport(_choice("transport", given, Transport.AGENT, Transport.NVME_TCP))
 
 
 def wanted_read_ahead(given: Mapping[str, str]) -> int | None:
-    """Of parameters or of a volume_context, in bytes. Raises CsiError."""
+    """The read-ahead in bytes, from a class's parameters or a volume_context. Raises CsiError."""
     if "readAhead" not in given:
         return None
     try:
@@ -342,7 +344,7 @@ def wanted_read_ahead(given: Mapping[str, str]) -> int | None:
 
 
 def parse_encrypted(given: Mapping[str, str]) -> bool:
-    """Of parameters or of a volume_context. Raises CsiError."""
+    """`given` is a class's parameters or a volume_context. Raises CsiError."""
     return _choice("encrypted", given, "false", "true") == "true"
 
 
@@ -369,7 +371,7 @@ def _directory_class(given: Mapping[str, str]) -> DirectoryClass | None:
 
 
 def _choice(key: str, given: Mapping[str, str], default: str, *others: str) -> str:
-    """In any letter case."""
+    """Accepts one of the allowed values in any letter case, and returns it in lower case."""
     text = given.get(key, default)
     if text.lower() not in (default, *others):
         raise invalid(f"{key} is {' or '.join((default, *others))}, not '{text}'.")
@@ -377,7 +379,7 @@ def _choice(key: str, given: Mapping[str, str], default: str, *others: str) -> s
 
 
 def parse_auto_grow(given: Mapping[str, str]) -> AutoGrow | None:
-    """Of parameters or of a volume_context. Raises CsiError."""
+    """`given` is a class's parameters or a volume_context. Raises CsiError."""
     if not any(key in given for key in ("autoGrowThreshold", "autoGrowStep", "autoGrowLimit")):
         return None
     if "autoGrowLimit" not in given:

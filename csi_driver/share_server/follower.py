@@ -210,5 +210,5 @@ class Follower:
 
 
 def _limit_of(directory: ShareDirectory) -> int:
-    """In bytes; 0 is no limit."""
+    """The directory's quota in bytes; 0 is no limit."""
     return directory.size_bytes if directory.enforce_size else 0

@@ -35,7 +35,7 @@ _log = logging.getLogger(__name__)
 _T = TypeVar("_T")
 
 SILENCE_SECONDS = 15.0  # of Ganesha or the device, after which the share has failed here
-FAULTS_MAX = 3  # in a row, after which it has failed here, too
+FAULTS_MAX = 3  # after so many faults in a row, the share has failed here too
 _STEADY_SECONDS = 60.0  # a run of this length ends a row of faults
 _PAUSE_SECONDS_MAX = 10.0
 _PROBE_SECONDS = 1.0
@@ -61,7 +61,7 @@ class Share:
         self._name = record.name  # clients mount by it, and Ganesha reads it only at its start
         self._step: asyncio.Task[Any] | None = None
         self._is_device_slow = False  # a read has been waiting for a moment
-        self._is_stalled = False  # and for SILENCE_SECONDS
+        self._is_stalled = False  # a read has been waiting for SILENCE_SECONDS
         self._probed_at = 0.0  # when the last read began that the device has answered
         self._faults = 0
 

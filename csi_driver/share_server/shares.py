@@ -49,7 +49,7 @@ class Shares:
         self._is_empty = asyncio.Event()
         self._is_empty.set()
         self._is_leaving = False
-        self._is_closed = False  # to assignments
+        self._is_closed = False  # once closed, the server takes no further assignment
         self._answered_at = time.monotonic()
         parts.metrics.shares.set_function(lambda: len(self._records))
         parts.metrics.shares_serving.set_function(lambda: len(self.serving()))

@@ -37,7 +37,7 @@ def note_users(plan: Plan, users: list[Json]) -> None:
 
 
 def pull_secrets_of(holder: Json) -> list[str]:
-    """Of a Pod's spec, or of a ServiceAccount."""
+    """The names of the image pull secrets of a Pod's spec, or of a ServiceAccount."""
     return [each["name"] for each in holder.get("imagePullSecrets", []) if each.get("name")]
 
 

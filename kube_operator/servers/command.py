@@ -124,7 +124,9 @@ class Replacement:
                 self.cluster.update_pool(pool.name, failure_domain="chunkserver", accept_risk=True)
 
     def _specs(self, places: Sequence[Place]) -> list[PodSpec]:
-        """Of the chunkservers' Pods, except those that wait for a free node (auto_stores.py)."""
+        """The chunkservers' Pod specs, except for those that wait for a free node
+        (auto_stores.py).
+        """
         names = {p.set_name for p in places if not (p.is_metaserver or p.is_automatic)}
         sets = self.release.statefulsets()
         return [pod_spec_of(sets[name]) for name in names & sets.keys()]

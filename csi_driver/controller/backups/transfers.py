@@ -18,7 +18,7 @@ _ENDED = ("done", "cancelled")
 
 
 async def list_backups(client: AsyncMetaClient, snapshot_id: int = 0) -> list[pb.Transfer]:
-    """Of one snapshot or of all, oldest first."""
+    """The backups of one snapshot, or of all snapshots for the id 0. The oldest comes first."""
     answer = await client.call("ListTransfers", pb.ListTransfersRequest(volume_id=snapshot_id))
     return [each for each in answer.transfers if each.kind == "backup"]
 

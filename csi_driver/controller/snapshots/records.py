@@ -67,7 +67,7 @@ async def need_source_volume(client: AsyncMetaClient, volume_id: str) -> meta_pb
 
 
 async def find_snapshot(client: AsyncMetaClient, snapshot_id: str) -> pb.Snapshot | None:
-    """By its CSI id."""
+    """Finds a snapshot by its CSI id, which may be that of its backup."""
     if backup := parse_backup_handle(snapshot_id):
         snapshot = await snapshot_named(client, backup.name)
         return snapshot if snapshot and snapshot.labels.get(LABEL_BACKUP) == backup.url else None

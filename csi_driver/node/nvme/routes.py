@@ -64,7 +64,9 @@ class Routes:
             self._handles.popitem(last=False)
 
     async def _volumes(self) -> dict[str, Handle]:
-        """Not only the exported ones: the export of a fenced node's volume may have ended."""
+        """Includes volumes without an export, because that of a fenced node's volume may have
+        ended.
+        """
         found = {}
         after_volume_id = 0
         while True:

@@ -31,7 +31,7 @@ _LOOK_SECONDS = 3.0
 
 
 class Answer(Enum):
-    """Of a share's server, about a mount."""
+    """How a share's server answers a request on a mount."""
 
     WORKS = auto()
     STALE = auto()
@@ -61,7 +61,7 @@ def share_name_of(mount: Mount) -> str:
 
 
 def mounts_of(mounts: Iterable[Mount], handle: ShareHandle) -> list[Mount]:
-    """With the bind mounts of Pods and of their subPaths."""
+    """The mounts of this volume, including the bind mounts of Pods and of their subPaths."""
     return [mount for mount in mounts if owner_of(mount) == handle]
 
 

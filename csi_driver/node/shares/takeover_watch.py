@@ -30,8 +30,8 @@ class TakeoverWatch:
         self._changed = asyncio.Event()
         self._changed.set()  # an earlier driver may have left mounts
         # By volume id. The kernel has one NFS client for a share, however many mounts use it.
-        self._paths: dict[int, str] = {}  # of one mount
-        self._noticed: dict[int, int] = {}  # the generation
+        self._paths: dict[int, str] = {}  # the path of one of its mounts
+        self._noticed: dict[int, int] = {}  # the server's generation that was last noticed
         self._asking: dict[int, asyncio.Task[None]] = {}
 
     def mounts_changed(self) -> None:

@@ -124,7 +124,7 @@ def set_limits(paths: SharePaths, sizes: dict[int, int]) -> None:
 
 
 def read_projects(paths: SharePaths) -> dict[int, Project]:
-    """By id. Needs quotas."""
+    """Reads the XFS projects, by id. The volume must be mounted with quotas."""
     output = _xfs_quota(paths, ["report -p -b -i -n -N"], _QUOTA_SECONDS)
     rows = (map(int, row) for row in _REPORT_LINE.findall(output))
     return {

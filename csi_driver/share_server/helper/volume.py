@@ -153,7 +153,7 @@ def read_device(device: str) -> None:
 
 
 def file_system_uuid(device: str) -> UUID:
-    """Of the XFS on the device. That of a clone is its source's, and not the volume's."""
+    """The UUID of the XFS on the device. A clone has its source's UUID there, and not its own."""
     return UUID(bytes=_first_sector(device)[_UUID_OFFSET : _UUID_OFFSET + 16])
 
 
