@@ -79,7 +79,7 @@ class TroubleReports:
             volume_id, name = each.record.volume_id, each.record.volume_name
             if each.state == agent_pb2.DEVICE_STATE_LOST:
                 newer = (s.record.volume_name for s in served if s.record.volume_id > volume_id)
-                reason = _NAMESAKE * (name in newer) + each.lost_reason
+                reason = _NAMESAKE + each.lost_reason if name in newer else each.lost_reason
                 yield _trouble(DeviceTrouble.KIND_LOST, volume_id, name, each.device, reason)
             elif each.state == agent_pb2.DEVICE_STATE_STARTING and not is_starting:
                 reason = "The volume cannot be opened yet."

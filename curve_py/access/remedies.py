@@ -50,4 +50,6 @@ def remedy_for(role: Role, pool: str, remedy: str) -> str:
 def referral(role: Role, pool: str, commands: Iterable[str]) -> str:
     """The sentence that precedes a remedy with these commands. Empty if the key can run them."""
     barred = next((each for each in commands if not can_run(role, pool, each)), "")
-    return barred and f"Ask an admin of the cluster, because your key may not run `{barred}`. "
+    if not barred:
+        return ""
+    return f"Ask an admin of the cluster, because your key may not run `{barred}`. "

@@ -109,7 +109,8 @@ def remove_services(
             retire_services(host.cluster, name, [role])
         else:
             commands = [command_text("curve key revoke {} --forget", host_key_name(role, name))]
-            commands += [command_text("curve gateway remove {}", name)] * (role == Role.GATEWAY)
+            if role == Role.GATEWAY:
+                commands.append(command_text("curve gateway remove {}", name))
             advice.append(f"On a host with servers, run: {'; '.join(commands)}")
         for file in layout.state_dir.glob(f"{layout.key_file(role).name}*"):  # with its updates
             file.unlink()

@@ -185,14 +185,13 @@ def remove_host(
         down = ", ".join(
             _address(m.grpc_address) for m in members if m.grpc_address and not m.is_up
         )
-        raise NotFoundError(
-            f"The cluster has no host '{name}'.",
+        remedy = (
             "Give a server of `curve chunkserver list`, a node of `curve key list`, or the IP "
             "address of a metaserver."
-            + (
-                down and f" A host without disks may be known only by that. These are down: {down}."
-            ),
         )
+        if down:
+            remedy += f" A host without disks may be known only by that. These are down: {down}."
+        raise NotFoundError(f"The cluster has no host '{name}'.", remedy)
     confirm()
     has_gateway = any(Role.GATEWAY in roles for roles in services.values())
     if not consent.lost:

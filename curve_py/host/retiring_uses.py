@@ -114,7 +114,7 @@ def states_after(cluster: Cluster, uses: Sequence[Use]) -> Iterator[str]:
                 + command_text("See: curve gateway show {}", name)
             )
         elif users:
-            others = f" and {len(users) - 1} more" * (len(users) > 1)
+            others = f" and {len(users) - 1} more" if len(users) > 1 else ""
             yield f"The host has lost '{name}', which is still used by {users[0]}{others}."
         else:
             yield f"Volume '{name}' is free to be attached elsewhere."

@@ -169,7 +169,8 @@ def owner_of(cgroups: str) -> str:
 
 def _process(pid: int) -> str:
     owner = owner_of(_read(f"/proc/{pid}/cgroup"))
-    return f"process {pid} ({_read(f'/proc/{pid}/comm')})" + (owner and f" in {owner}")
+    process = f"process {pid} ({_read(f'/proc/{pid}/comm')})"
+    return f"{process} in {owner}" if owner else process
 
 
 def _pids() -> list[int]:

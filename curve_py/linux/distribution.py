@@ -66,7 +66,8 @@ def install_remedy(*programs: str) -> str:
     if not is_known or any(program not in _PACKAGES for program in programs):
         return f"Install {' and '.join(programs)} with this system's package manager"
     own = _ON_UBUNTU if "ubuntu" in system.names else {}
-    packages = (own.get(each) or _PACKAGES[each][system.is_red_hat_family] for each in programs)
+    column = 1 if system.is_red_hat_family else 0
+    packages = (own.get(each) or _PACKAGES[each][column] for each in programs)
     manager = "dnf" if system.is_red_hat_family else "apt-get"
     command = f"{manager} install {' '.join(dict.fromkeys(packages))}"
     if "ganesha.nfsd" in programs and system.is_enterprise_linux:

@@ -34,7 +34,9 @@ def check_may_direct(directory: ClusterDirectory, volume: str, node_id: str = ""
             return
         if key.role == Role.ADMIN and (not key.pool or _is_visible(cluster, volume)):
             return
-    scope = f"{key.role} {key.subject}".strip() + (key.pool and f" in pool '{key.pool}'")
+    scope = f"{key.role} {key.subject}".strip()
+    if key.pool:
+        scope += f" in pool '{key.pool}'"
     raise ForbiddenError(
         f"The key '{key.name}' ({scope}) may not attach or detach '{volume}' through a process "
         "that has another key.",

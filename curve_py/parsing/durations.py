@@ -74,5 +74,8 @@ def format_duration(seconds: int) -> str:
 def duration_words(seconds: int) -> str:
     """5400 -> "1 hour 30 minutes"."""
     names = {"d": "day", "h": "hour", "m": "minute", "s": "second"}
-    parts = _PART.findall(format_duration(seconds))
-    return " ".join(f"{count} {names[unit]}{'s' * (count != '1')}" for count, unit in parts)
+    words = []
+    for count, unit in _PART.findall(format_duration(seconds)):
+        plural = "" if count == "1" else "s"
+        words.append(f"{count} {names[unit]}{plural}")
+    return " ".join(words)

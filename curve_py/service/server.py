@@ -94,7 +94,8 @@ class Server:
 
     async def echo(self) -> None:
         """Returns once gRPC has delivered a call through the busiest queue of heartbeats."""
-        method = (self._queue and self._queue.take_busiest()) or "/curve.v1.MetaService/Heartbeat"
+        busiest = self._queue.take_busiest() if self._queue else None
+        method = busiest or "/curve.v1.MetaService/Heartbeat"
         if self._own_channel is None:
             options = (("grpc.enable_http_proxy", 0), ("grpc.http2.bdp_probe", 0))
             self._own_channel = grpc.aio.insecure_channel(self._relays.target, options)

@@ -161,7 +161,7 @@ class RoleGatekeeper:
         if isinstance(error, DeniedError):
             caller, text = replace(caller, key=error.key), text._replace(subject=error.subject)
         elif isinstance(error, UnauthenticatedError):  # a stranger can claim any name
-            claim = caller.key and f" as the key {caller.key}"
+            claim = f" as the key {caller.key}" if caller.key else ""
             caller = replace(caller, key="")
             text = text._replace(action="access.reject", detail=call + claim)
         self._note(caller, text)

@@ -25,7 +25,9 @@ ANOTHER_KEY = "Ask an admin of the cluster to do it, or to give you a key that p
 
 
 def forbid(key: KeyRecord, what: str, remedy: str = ANOTHER_KEY) -> NoReturn:
-    scope = f"{key.role} {key.subject}".strip() + (key.pool and f" in pool '{key.pool}'")
+    scope = f"{key.role} {key.subject}".strip()
+    if key.pool:
+        scope += f" in pool '{key.pool}'"
     raise RefusedError(Reason.FORBIDDEN, f"The key '{key.name}' ({scope}) may not {what}.", remedy)
 
 

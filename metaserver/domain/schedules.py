@@ -158,4 +158,5 @@ def expired(state: MetaState, volume: Volume, schedule: Schedule) -> Iterable[Vo
             continue
         if intact_count >= schedule.keep and snapshot.volume_id != schedule.backed_up_id:
             yield snapshot
-        intact_count += not facts.damaged
+        if not facts.damaged:
+            intact_count += 1

@@ -207,7 +207,7 @@ class MetaserverSettings(StoreServerSettings):
             raise ValueError("Two members have the same node_id.")
         if self.node_id not in ids:
             raise ValueError("The node_id is not among the members.")
-        if self.bootstrap + self.join + self.rescue > 1:
+        if sum((self.bootstrap, self.join, self.rescue)) > 1:
             raise ValueError("A cluster is either formed (bootstrap), joined or rescued.")
         if self.restore and (self.bootstrap or self.join or self.rescue):
             raise ValueError("A cluster that is restored is not formed, joined or rescued.")

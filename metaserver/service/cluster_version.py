@@ -98,7 +98,9 @@ class ClusterVersion:
         await self._replicator.read_barrier()
         # A store that registers after this point has no replica, and is raised before it gets one.
         if left := await self._raise_stores(self._replicator.state.chunkservers.values()):
-            named = "; ".join(left[:_NAMED_MAX]) + "; and more" * (len(left) > _NAMED_MAX)
+            named = "; ".join(left[:_NAMED_MAX])
+            if len(left) > _NAMED_MAX:
+                named += "; and more"
             raise ConflictError(
                 f"After an upgrade, every store must take on the new formats once, but {named}.",
                 f"Start each such chunkserver with version {FLOOR_VERSION} or later, and try "

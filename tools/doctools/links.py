@@ -101,7 +101,8 @@ def _tokens(text: str) -> Iterator[tuple[int, Token]]:
         yield line, block
         for token in block.children or ():
             yield line, token
-            line += token.type in ("softbreak", "hardbreak")
+            if token.type in ("softbreak", "hardbreak"):
+                line += 1
 
 
 def _link_problem(repository: Repository, page: str, target: str) -> str | None:
@@ -134,7 +135,7 @@ def _page_problems(repository: Repository, page: str, text: str) -> Iterator[tup
             if problem := _link_problem(repository, page, target):
                 yield line, problem
         elif token.type in ("code_inline", "code_block", "fence"):
-            first = line + (token.type == "fence")
+            first = line + 1 if token.type == "fence" else line
             for number, content in enumerate(token.content.splitlines(), first):
                 for word in _WORD.findall(content):
                     if problem := _word_problem(repository, page, word):

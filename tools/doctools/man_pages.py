@@ -118,7 +118,9 @@ def _roff(text: str) -> str:
     text = re.sub(r"reference/\.\./|\\(?=[<*])", "", text)
     text = re.sub(r"(?<![\w/])docs/", _MANUAL, " ".join(text.split()))
     text = "".join(_ESCAPES.get(c, c) if c.isascii() else rf"\[u{ord(c):04X}]" for c in text)
-    return r"\&" * text.startswith(".") + re.sub("`([^`]*)`", r"\\fB\1\\fR", text)
+    if text.startswith("."):  # roff would read the line as a request
+        text = r"\&" + text
+    return re.sub("`([^`]*)`", r"\\fB\1\\fR", text)
 
 
 if __name__ == "__main__":

@@ -47,9 +47,8 @@ def request_stop(
             if not answer.leader_count or clock.monotonic() > granted_at + _HAND_OVER_SECONDS:
                 return
         except ConflictError:  # a copyset also looks unwell while its leadership moves
-            if clock.monotonic() >= max(
-                began + patience_seconds, granted_at and granted_at + _HAND_OVER_SECONDS
-            ):
+            handed_over_at = granted_at + _HAND_OVER_SECONDS if granted_at else 0.0
+            if clock.monotonic() >= max(began + patience_seconds, handed_over_at):
                 raise
         yield Pause(_POLL_SECONDS)
 

@@ -32,7 +32,7 @@ def get_volume(name: str) -> Operation[VolumeInfo]:
 
 
 def not_published(noun: str, name: str, node_id: str) -> NotFoundError:
-    to_node = f" to node '{node_id}'" * bool(node_id)
+    to_node = f" to node '{node_id}'" if node_id else ""
     return NotFoundError(
         f"{noun.capitalize()} '{name}' is not published{to_node}.",
         command_text("See: curve {} show {}", noun, name),

@@ -46,7 +46,8 @@ def request_of(name: str, options: PolicyOptions, exists: bool | None) -> pb.Set
         known = ", ".join(PolicyOptions.__annotations__)
         raise InvalidError(f"A policy has no option '{unknown[0]}'.", f"It has: {known}.")
     at, cron, every = options.get("at"), options.get("cron"), options.get("every")
-    if bool(at) + bool(cron) + (every not in (None, "")) > 1:
+    timings_given = (bool(at), bool(cron), every not in (None, ""))
+    if sum(timings_given) > 1:
         raise InvalidError("--at, --cron and --every exclude each other.", "Give one.")
     check_days(cron or "")
     for count in (options.get("keep"), options.get("keep_backups")):
@@ -94,5 +95,9 @@ def daily_cron(at: str) -> str:
             f"{at!r:.80} is not a time of day.",
             'Write it like "02:00". Use --time-zone for the zone, and --cron for several times.',
         )
-    hour = int(found[1]) % 12 + 12 * (found[3] == "pm") if found[3] else int(found[1])
+    hour = int(found[1])
+    if found[3]:
+        hour %= 12
+    if found[3] == "pm":
+        hour += 12
     return f"{int(found[2] or 0)} {hour} * * *"

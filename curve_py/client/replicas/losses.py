@@ -34,11 +34,12 @@ class Loss:
             ("In the trash", self.trashed[:names_max], len(self.trashed)),
             ("Shares, whose NFS clients need a restart", self.shares[:names_max], len(self.shares)),
         )
-        return [
-            f"{kind}: {', '.join(names)}{f' and {count - len(names)} more' * (count > len(names))}."
-            for kind, names, count in kinds
-            if names
-        ]
+        lines = []
+        for kind, names, count in kinds:
+            if names:
+                more = f" and {count - len(names)} more" if count > len(names) else ""
+                lines.append(f"{kind}: {', '.join(names)}{more}.")
+        return lines
 
     def refusal(self, store_ids: Collection[str]) -> ConflictError:
         """The error for giving up these stores without consent."""

@@ -100,7 +100,8 @@ def _accepting_less(name: str, survey: Survey) -> list[Advice]:
             if each.life == pb.CHUNKSERVER_LIFE_IN_SERVICE
             and pool.settings.disk_class in ("", each.disk_class)
         ]
-        for narrower in ("server", "chunkserver")[level == "server" :]:
+        narrower_levels = ["chunkserver"] if level == "server" else ["server", "chunkserver"]
+        for narrower in narrower_levels:
             if len({domain_at(each, narrower) for each in stores}) >= pool.replica_count:
                 update = run("pool update", name, "--failure-domain", narrower, "--accept-risk")
                 return [if_decided(f"you accept that losing one {level} may lose writes", update)]

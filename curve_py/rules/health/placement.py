@@ -13,7 +13,7 @@ from curve_py.rules.health.wording import some
 def placement_warning(pool: pb.Pool) -> str:
     """Whole sentences; "" when the replicas of every copyset are apart."""
     cause, remedy = placement_cause(pool), placement_remedy(pool)
-    return cause and f"{cause} {remedy.worded(remedy.steps).text}"
+    return f"{cause} {remedy.worded(remedy.steps).text}" if cause else ""
 
 
 def placement_cause(pool: pb.Pool) -> str:

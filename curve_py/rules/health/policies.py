@@ -28,8 +28,10 @@ def trouble_text(policy: str, trouble: PolicyTrouble) -> str:
     if trouble.volumes:
         names = ", ".join(f"'{name}'" for name in trouble.volumes)
         more = trouble.volume_count - len(trouble.volumes)
-        text += f" for volume{'s' * (trouble.volume_count > 1)} {names}"
-        text += f" and {more:,} more" * bool(more)
+        noun = "volumes" if trouble.volume_count > 1 else "volume"
+        text += f" for {noun} {names}"
+        if more:
+            text += f" and {more:,} more"
     return f"{text}. {trouble.reason}".strip()
 
 

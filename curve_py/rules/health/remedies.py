@@ -147,7 +147,11 @@ class Advice:
 def run(verb: str, *arguments: str, host: str = "", note: str = "") -> RemedyStep:
     """`verb` has the fixed words, as in run("chunkserver remove --lost", store_id)."""
     argv = ("curve", *verb.split(), *arguments)
-    what = command_text("`{}`", list(argv)) + (host and f" on {host}") + (note and f" ({note})")
+    what = command_text("`{}`", list(argv))
+    if host:
+        what += f" on {host}"
+    if note:
+        what += f" ({note})"
     return RemedyStep(Action.RUN, ACTIONS[Action.RUN][0].format(what), argv=argv, host=host)
 
 

@@ -273,7 +273,8 @@ def _is_down(host: str, servers: Sequence[_Server], survey: Survey) -> bool:
     troubles = (each for each in survey.status.device_troubles if each.node_id == host)
     is_agent_silent = any(each.kind == DeviceTrouble.KIND_SILENT for each in troubles)
     is_heard = any(each.is_host_heard for each in survey.stores if each.server == host)
-    return len(servers) + is_agent_silent > 1 and not is_heard
+    silent_count = len(servers) + 1 if is_agent_silent else len(servers)
+    return silent_count > 1 and not is_heard
 
 
 def _host_down(host: str, servers: Sequence[_Server]) -> Draft:

@@ -103,7 +103,8 @@ def _crash_loop(survey: Survey, loop: CrashLoop) -> Draft:
 
 
 def _silent_exporter(exporter: SilentExporter) -> Draft:
-    name, where = exporter.volume_name, exporter.host and f" on {exporter.host}"
+    name = exporter.volume_name
+    where = f" on {exporter.host}" if exporter.host else ""
     return finding(
         "exporter_silent",
         name,

@@ -144,5 +144,6 @@ class _Applying:
             except CurveError:  # the write replaces a corrupt sector, and meets any other fault too
                 continue
             for block, at in enumerate(range(0, size, BLOCK_BYTES), first):
-                equal |= present.startswith(wanted[at : at + BLOCK_BYTES], at) << block
+                if present.startswith(wanted[at : at + BLOCK_BYTES], at):
+                    equal |= 1 << block
         return equal

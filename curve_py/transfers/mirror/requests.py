@@ -153,8 +153,9 @@ def _verified_sites(store: MirrorStore) -> dict[str, Site]:
                 f"Mirror '{store.name}' is not encrypted.",
                 "Leave --key-file out, and use no repository that has a key.",
             )
+        how = " with another key" if store.key else ""
         raise UnauthenticatedError(
-            f"Mirror '{store.name}' is encrypted{' with another key' * bool(store.key)}.",
+            f"Mirror '{store.name}' is encrypted{how}.",
             "Give the private key that the other cluster has: --key-file FILE",
         )
     return {}

@@ -35,14 +35,16 @@ def number(data: bytes, offset: int, size: int, order: Literal["little", "big"] 
 
 
 def iso_bytes(head: bytes) -> int:
-    is_iso = head.startswith(b"\1CD001\1", 32768)
-    return is_iso * number(head, 32768 + 80, 4) * number(head, 32768 + 128, 2)
+    if not head.startswith(b"\1CD001\1", 32768):
+        return 0
+    return number(head, 32768 + 80, 4) * number(head, 32768 + 128, 2)
 
 
 def _xfs(head: bytes) -> int:
     block_bytes = number(head, 4, 4, "big")
-    is_xfs = head.startswith(b"XFSB") and block_bytes == 1 << head[120]
-    return is_xfs * block_bytes * number(head, 8, 8, "big")
+    if not head.startswith(b"XFSB") or block_bytes != 1 << head[120]:
+        return 0
+    return block_bytes * number(head, 8, 8, "big")
 
 
 def _luks(head: bytes) -> int:
@@ -58,23 +60,29 @@ def _luks(head: bytes) -> int:
 
 
 def _squashfs(head: bytes) -> int:
-    return (head.startswith(b"hsqs") and number(head, 28, 2) == 4) * number(head, 40, 8)
+    if not head.startswith(b"hsqs") or number(head, 28, 2) != 4:
+        return 0
+    return number(head, 40, 8)
 
 
 def _ntfs(head: bytes) -> int:
-    return head.startswith(b"NTFS    ", 3) * number(head, 11, 2) * number(head, 40, 8)
+    if not head.startswith(b"NTFS    ", 3):
+        return 0
+    return number(head, 11, 2) * number(head, 40, 8)
 
 
 def _exfat(head: bytes) -> int:
-    return (head.startswith(b"EXFAT   ", 3) and 9 <= head[108] <= 12) * number(head, 72, 8) << head[
-        108
-    ]
+    if not head.startswith(b"EXFAT   ", 3) or not 9 <= head[108] <= 12:
+        return 0
+    return number(head, 72, 8) << head[108]
 
 
 def _fat(head: bytes) -> int:
     has_name = head.startswith(b"FAT", 54) or head.startswith(b"FAT32", 82)
     is_fat = has_name and number(head, 11, 2) in _SECTORS and head.startswith(b"\x55\xaa", 510)
-    return is_fat * number(head, 11, 2) * (number(head, 19, 2) or number(head, 32, 4))
+    if not is_fat:
+        return 0
+    return number(head, 11, 2) * (number(head, 19, 2) or number(head, 32, 4))
 
 
 def _lvm(head: bytes) -> int:
@@ -95,17 +103,23 @@ def _ext(head: bytes) -> int:
 
 def _erofs(head: bytes) -> int:
     is_erofs = head.startswith(b"\xe2\xe1\xf5\xe0", 1024) and 9 <= head[1036] <= 16
-    return is_erofs * number(head, 1060, 4) << head[1036]
+    return number(head, 1060, 4) << head[1036] if is_erofs else 0
 
 
 def _swap(head: bytes) -> int:
-    pages = (size for size in (4096, 16384, 65536) if head.startswith(b"SWAPSPACE2", size - 10))
-    return next(pages, 0) * (number(head, 1028, 4) + 1) * (number(head, 1024, 4) == 1)
+    if number(head, 1024, 4) != 1:  # the version
+        return 0
+    for page_bytes in (4096, 16384, 65536):
+        if head.startswith(b"SWAPSPACE2", page_bytes - 10):
+            return page_bytes * (number(head, 1028, 4) + 1)
+    return 0
 
 
 def _btrfs(head: bytes) -> int:
     """The size of this device, for the file system may have several."""
-    return head.startswith(b"_BHRfS_M", 65536 + 64) * number(head, 65536 + 209, 8)
+    if not head.startswith(b"_BHRfS_M", 65536 + 64):
+        return 0
+    return number(head, 65536 + 209, 8)
 
 
 _FORMATS: dict[str, Callable[[bytes], int]] = {

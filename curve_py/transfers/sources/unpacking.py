@@ -94,7 +94,9 @@ class Unpacker:
         except CurveError as error:
             remedy, count = re.subn(r"`([^`]*\bIMAGE\b[^`]*)`", complete, error.remedy)
             if count:
-                error.remedy = remedy + " The command needs a downloaded copy." * self._is_remote
+                if self._is_remote:
+                    remedy += " The command needs a downloaded copy."
+                error.remedy = remedy
             raise
 
     def close(self) -> None:

@@ -48,7 +48,7 @@ class CreateKey(Command[Done]):
 
 def _created(_: MetaState, command: CreateKey) -> Text:
     key = command.key
-    detail = joined(key.role, key.subject, key.pool and f"pool {key.pool}")
+    detail = joined(key.role, key.subject, f"pool {key.pool}" if key.pool else "")
     return Text("key.enrol" if command.enrol else "key.create", key.name, detail)
 
 
@@ -137,7 +137,9 @@ class RevokeKey(Command[KeyRevoked]):
 
 
 def _revoked(_: MetaState, command: RevokeKey) -> Text:
-    detail = joined("forgotten" * command.forget, "backups adopted" * bool(command.heir))
+    detail = joined(
+        "forgotten" if command.forget else "", "backups adopted" if command.heir else ""
+    )
     return Text("key.revoke", command.name, detail)
 
 

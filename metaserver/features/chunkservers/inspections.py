@@ -66,7 +66,7 @@ class Inspections:
         await asyncio.gather(*(ask(known[store_id]) for store_id in set(store_ids or known)))
         if start or bytes_per_second:
             names = ", ".join(known[each].data_address for each in store_ids) or "all stores"
-            rate = f"at {bytes_per_second} bytes/s" * bool(bytes_per_second)
+            rate = f"at {bytes_per_second} bytes/s" if bytes_per_second else ""
             await record_change(self._replicator, Text("scrub.start", names, rate))
         answer.stores.sort(key=lambda status: status.store_id)
         answer.unreachable.sort(key=lambda store: store.store_id)

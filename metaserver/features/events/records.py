@@ -61,7 +61,11 @@ class _Budget:
         if self._count < EVENTS_PER_KIND_MAX:
             self._count += 1
             return
-        losing = max(self.by_action.values(), key=lambda e: (spares_rare * len(e), -e[0].event_id))
+        queues = self.by_action.values()
+        if spares_rare:
+            losing = max(queues, key=lambda events: (len(events), -events[0].event_id))
+        else:
+            losing = min(queues, key=lambda events: events[0].event_id)
         dropped = losing.popleft()
         if not losing:
             del self.by_action[dropped.action]

@@ -49,7 +49,10 @@ class SetRoster(Command[Done]):
 
 
 def _listed(_: MetaState, command: SetRoster) -> Text:
-    members = (each.grpc_address + " (leaving)" * each.leaving for each in command.roster.members)
+    members = (
+        f"{each.grpc_address} (leaving)" if each.leaving else each.grpc_address
+        for each in command.roster.members
+    )
     return Text("metaserver.members", "", joined(*members))
 
 

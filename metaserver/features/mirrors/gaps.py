@@ -89,9 +89,10 @@ def _of_schedule(volume: Volume, wanted: MemberSchedule) -> MirrorGap:
     elif volume.schedule(wanted.name) is None:
         remedy = "Remove one of its other schedules in this cluster."
     elif wanted.repository_name:
+        with_key = " with a key" if wanted.encrypted else ""
         remedy = (
             f"Give this cluster a repository '{wanted.repository_name}'"
-            f"{' with a key' * wanted.encrypted}, which the volume's pool and the mirror's owner "
+            f"{with_key}, which the volume's pool and the mirror's owner "
             "may use: `curve repository create`."
         )
     else:

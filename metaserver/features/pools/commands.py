@@ -112,8 +112,8 @@ class GrowPool(Command[Pool]):
 def _grown(state: MetaState, command: GrowPool) -> Text:
     pool = state.pools.get(command.pool_id)
     count = f"to {command.first_index + len(command.placements)} copysets"
-    growth = f"{command.growth} growth" * (command.growth is not Growth.UNSTATED)
-    detail = joined(count * bool(command.placements), growth)
+    growth = f"{command.growth} growth" if command.growth is not Growth.UNSTATED else ""
+    detail = joined(count if command.placements else "", growth)
     reason = "" if command.request_id else "The pool has too few copysets for its disks."
     return Text("pool.grow", pool.name if pool else f"#{command.pool_id}", detail, reason)
 
@@ -222,9 +222,9 @@ class UpdatePool(Command[Pool]):
 def _updated(_: MetaState, command: UpdatePool) -> Text:
     detail = joined(
         changes(command.settings, command.changed),
-        f"replica count {command.replica_count}" * bool(command.replica_count),
-        f"failure domain {command.failure_domain}" * bool(command.failure_domain),
-        f"locality {command.locality}" * bool(command.locality),
+        f"replica count {command.replica_count}" if command.replica_count else "",
+        f"failure domain {command.failure_domain}" if command.failure_domain else "",
+        f"locality {command.locality}" if command.locality else "",
     )
     return Text("pool.update", command.name, detail)
 

@@ -130,7 +130,9 @@ class DemandSampler:
             if self._leaders.get(copyset_id, leader) != leader:
                 self._settling[copyset_id] = SETTLING_SAMPLES - 1
             if not (sample and sample.worth(leader)):
-                useless[copyset_id] = self._useless.get(copyset_id, 0) + (leader in sampled)
+                useless[copyset_id] = self._useless.get(copyset_id, 0)
+                if leader in sampled:
+                    useless[copyset_id] += 1
         self._leaders, self._useless = leaders, useless
 
 

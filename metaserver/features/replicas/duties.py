@@ -453,8 +453,9 @@ class Recovery:
     ) -> ChangeOutcome:
         # The table stays as it is while a move runs, whereas the pool's count may change.
         move = self._state.moves.get(copyset_id)
-        drops = move is not None and not move.target and change[1] == move.source
-        voters_min = len(self._state.copysets[copyset_id].replicas) - drops
+        voters_min = len(self._state.copysets[copyset_id].replicas)
+        if move is not None and not move.target and change[1] == move.source:
+            voters_min -= 1  # the move drops a replica without replacing it
         return await self._gateway.change_members(
             self._admin_address(store_id), store_id, copyset_id, change, voters_min
         )

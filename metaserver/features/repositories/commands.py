@@ -50,7 +50,7 @@ class PutRepository(Command[Done]):
 
 def _put(_: MetaState, command: PutRepository) -> Text:
     action = "repository.create" if command.create else "repository.update"
-    key = (command.recipient or "not encrypted") * command.sets_key
+    key = (command.recipient or "not encrypted") if command.sets_key else ""
     return Text(action, command.name, joined(command.url, key))
 
 
@@ -186,7 +186,7 @@ def user_count(state: MetaState, name: str) -> int:
 def _senders(state: MetaState, name: str) -> Iterator[str]:
     for order in orders(state, lambda to: to.repository == name):
         if isinstance(order.record, Schedule):
-            where = " in the trash" * (order.volume_id in state.trash)
+            where = " in the trash" if order.volume_id in state.trash else ""
             of_volume = f"schedule '{order.record.name}' of volume '{order.volume_name}'{where}"
             yield of_volume if order.volume_id else "the schedule of the metadata"
         elif isinstance(order.record, Policy):

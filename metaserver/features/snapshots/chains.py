@@ -41,7 +41,8 @@ def chain_of(state: MetaState, volume: Volume) -> Chain:
     for layer in state.lineage.ancestors(volume.volume_id):
         is_own = layer.volume_id == volume.volume_id
         layers += 1
-        inherited += not is_own
+        if not is_own:
+            inherited += 1
         record = state.volumes.get(layer.layer_id)
         if record is None or record.hidden or record.snapshot is None:
             continue

@@ -40,7 +40,8 @@ def _use_of(state: MetaState, volume: Volume) -> _Use | None:
     if export := state.exports.get(volume.volume_id):
         # The attachment is that of a gateway, and one host may use several gateways.
         hosts.update(each.node_id or each.nqn for each in export.hosts)
-        hosts.update(["any NVMe host"] * export.any_host)
+        if export.any_host:
+            hosts.add("any NVMe host")
     else:
         for each in volume.attachments:
             hosts.update(filter(None, (each.host or "an unknown host", each.node_id)))

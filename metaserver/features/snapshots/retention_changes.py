@@ -46,12 +46,14 @@ class Tally:
         if has_backups and (remote := remote_of(new)):
             earlier = ended_backup(self._state, old)
             if earlier is None or earlier.url != remote.url:
-                self._uncounted_volume_count += bool(volume and self._damages(volume, new))
+                if volume and self._damages(volume, new):
+                    self._uncounted_volume_count += 1
             elif remote.keep < earlier.keep:
                 backup_count = earlier.keep + 1 - remote.keep
         self._snapshot_count += snapshot_count
         self._backup_count_max += backup_count
-        self._volume_count += bool(volume and (snapshot_count or backup_count))
+        if volume and (snapshot_count or backup_count):
+            self._volume_count += 1
 
     def has_taken(self, volume: Volume, schedule: Schedule) -> bool:
         """Whether the volume has snapshots of the schedule."""
@@ -71,8 +73,10 @@ class Tally:
         """As `schedules.expired` will count after one more snapshot."""
         count, intact_count = 0, 1
         for is_damaged in self._damages(volume, schedule):
-            count += intact_count >= schedule.keep
-            intact_count += not is_damaged
+            if intact_count >= schedule.keep:
+                count += 1
+            if not is_damaged:
+                intact_count += 1
         return count
 
     def message(self, new: Schedule) -> pb.Deletions | None:
@@ -118,4 +122,5 @@ def refuse_deletions(found: pb.Deletions | None) -> None:
 
 
 def counted(count: int, noun: str) -> str:
-    return f"{count:,} {noun}{'s' * (count != 1)}"
+    plural = "" if count == 1 else "s"
+    return f"{count:,} {noun}{plural}"

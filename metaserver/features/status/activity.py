@@ -182,7 +182,7 @@ def _rates(sums: Sums) -> pb.IoRates:
         write_iops=sums["writes"],
         read_bytes_per_second=sums["read_bytes"],
         write_bytes_per_second=sums["written_bytes"],
-        read_latency_us=sums["reads"] and sums["read_ns"] / sums["reads"] / 1000,
-        write_latency_us=sums["writes"] and sums["write_ns"] / sums["writes"] / 1000,
+        read_latency_us=sums["read_ns"] / sums["reads"] / 1000 if sums["reads"] else 0,
+        write_latency_us=sums["write_ns"] / sums["writes"] / 1000 if sums["writes"] else 0,
         near_percent=100 * (sums["near"] / judged) if judged else None,
     )

@@ -143,9 +143,10 @@ class ConditionCalls(Calls):
                 health = "load failed" if word == "failed" else "load waits"
                 return health, f"{progress.error} {progress.remedy}".strip()
         share, export = state.shares.get(volume.volume_id), state.exports.get(volume.volume_id)
-        if problem := (share and self._shares.heartbeats.problem_of(share, volume)) or (
-            export and self._gateways.heartbeats.problem_of(export, volume)
-        ):
+        problem = self._shares.heartbeats.problem_of(share, volume) if share else ""
+        if export and not problem:
+            problem = self._gateways.heartbeats.problem_of(export, volume)
+        if problem:
             return "not served", problem
         if is_full:
             return "full", f"Some of its copysets refuse writes that need new space. {_SEE}"

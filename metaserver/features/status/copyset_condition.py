@@ -53,7 +53,11 @@ def classify(
     at_risk = not has_leader or (degraded and healthy <= wanted // 2 + 1)
     is_leaderless = not (has_leader or is_cut_off)
     return CopysetCounts(
-        count, count * degraded, count * at_risk, count * is_leaderless, count * is_cut_off
+        count,
+        count if degraded else 0,
+        count if at_risk else 0,
+        count if is_leaderless else 0,
+        count if is_cut_off else 0,
     )
 
 

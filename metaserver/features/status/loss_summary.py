@@ -56,11 +56,11 @@ def _summary(evidence: Evidence, consented: Set[int]) -> pb.LossSummary:
     blocked: dict[int, pb.LossSummary.BlockedCopysets] = {}
     for copyset in tables.copysets.values():
         _note_block(evidence, copyset, blocked)
-        irreplaceable.update(
-            store_id
-            for store_id in (absent and absent & evidence.members(copyset)) - irreplaceable
-            if evidence.verdict(copyset, {store_id}) is Verdict.CONSENT
-        )
+        if not absent:
+            continue
+        for store_id in (absent & evidence.members(copyset)) - irreplaceable:
+            if evidence.verdict(copyset, {store_id}) is Verdict.CONSENT:
+                irreplaceable.add(store_id)
     summary.irreplaceable_store_ids.extend(sorted(irreplaceable))
     summary.blocked.extend(blocked.values())
     return summary

@@ -351,7 +351,8 @@ class Workers:
 
     def _is_unserved(self, run: _Run, since: float = -math.inf) -> bool:
         seconds = self._health.attention.seconds_since(max(run.free_since, since))
-        return not run.worker and seconds > _UNSERVED_SECONDS + SILENT_SECONDS * run.is_inherited
+        extra_seconds = SILENT_SECONDS if run.is_inherited else 0
+        return not run.worker and seconds > _UNSERVED_SECONDS + extra_seconds
 
     def _forget(self, worker: Worker) -> None:
         self._workers.pop(worker.name, None)

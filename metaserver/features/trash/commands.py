@@ -40,7 +40,7 @@ class RestoreVolume(Command[Volume]):
     TRASHED,
     fates.TRASH,
     "trash.restore",
-    lambda c: c.new_name and f"as {c.new_name}",
+    lambda c: f"as {c.new_name}" if c.new_name else "",
 )
 def restore_volume(state: MetaState, command: RestoreVolume) -> Volume:
     volume = _need_trashed(state, command.name, command.volume_id)

@@ -89,7 +89,8 @@ def _listed(parameter: Any) -> str:
 
 def spelling(parameter: Any) -> str:
     if parameter.param_type_name == "argument":
-        return str(parameter.metavar or parameter.name.upper() + "..." * (parameter.nargs < 0))
+        dots = "..." if parameter.nargs < 0 else ""
+        return str(parameter.metavar or parameter.name.upper() + dots)
     flags = "|".join([*parameter.opts, *parameter.secondary_opts])
     if parameter.is_flag:
         return flags

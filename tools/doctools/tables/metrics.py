@@ -46,7 +46,7 @@ def blocks() -> dict[str, str]:
             ("metric", "type", "labels", "meaning"),
             (
                 (
-                    code(spec.name + "_total" * (spec.kind == "counter")),
+                    code(f"{spec.name}_total" if spec.kind == "counter" else spec.name),
                     spec.kind,
                     codes(spec.labels),
                     prose(spec.help),

@@ -61,8 +61,9 @@ def _is_of_node(key: KeyRecord, attachment: Attachment) -> bool:
 
 
 def check_attach(state: MetaState, key: KeyRecord, command: AttachVolume) -> None:
-    own = (key.subject * (key.role is Role.NODE), key.subject * (key.role is Role.GATEWAY))
-    if (command.node_id, command.gateway) != own:
+    own_node = key.subject if key.role is Role.NODE else ""
+    own_gateway = key.subject if key.role is Role.GATEWAY else ""
+    if (command.node_id, command.gateway) != (own_node, own_gateway):
         if key.role is Role.NODE and not command.node_id:
             forbid(key, "open a volume without its node's agent", "Use `curve volume attach`.")
         forbid(key, "attach as another node or gateway")
@@ -264,14 +265,13 @@ def _put_out(
         else:
             user = f"published to node {displaced[0].node_id}"
         is_by_hand = not (volume.publications or command.published)
-        raise RefusedError(
-            Reason.CONFLICT,
-            f"Volume '{volume.name}' is {user}.",
+        remedy = (
             f"{freeing(volume, next(iter(fenced), None))}. If that user may lose its unsaved "
             "writes, take the volume with --steal (in Python, steal=True)."
-            + " For a live migration, use --migrate."
-            * is_by_hand,
         )
+        if is_by_hand:
+            remedy += " For a live migration, use --migrate."
+        raise RefusedError(Reason.CONFLICT, f"Volume '{volume.name}' is {user}.", remedy)
     # A node has one attachment: a new one, of an agent that was started again, replaces it.
     return (*own, *fenced), displaced
 

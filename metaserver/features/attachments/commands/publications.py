@@ -138,12 +138,10 @@ def need_node(state: MetaState, node_id: str) -> Node:
         keys = state.keys.values()
         if any(k.role is Role.NODE and k.subject == node_id and k.public_keys for k in keys):
             return Node(node_id, zone="", registered_at_ms=0)
-        raise RefusedError(
-            Reason.NOT_FOUND,
-            f"There is no node '{node_id}'.",
-            "A node registers when its CSI driver starts."
-            + " Any other node needs a key: see `curve key list`." * bool(keys),
-        )
+        remedy = "A node registers when its CSI driver starts."
+        if keys:
+            remedy += " Any other node needs a key: see `curve key list`."
+        raise RefusedError(Reason.NOT_FOUND, f"There is no node '{node_id}'.", remedy)
     return node
 
 

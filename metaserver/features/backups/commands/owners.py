@@ -147,8 +147,11 @@ class AdoptBackups(Command[Done]):
 
 
 def _selection(command: AdoptBackups) -> str:
-    of_key = command.key and f"of key {command.key}"
-    return joined(of_key, "of the metadata" * command.metadata, "unowned" * command.unowned)
+    return joined(
+        f"of key {command.key}" if command.key else "",
+        "of the metadata" if command.metadata else "",
+        "unowned" if command.unowned else "",
+    )
 
 
 @handles(AdoptBackups, Touches(names=("volume_name",)), fates.SCHEDULES, "backup.adopt", _selection)

@@ -186,7 +186,7 @@ class RemoveChunkserver(Command[Chunkserver]):
 
 def _removed(state: MetaState, command: RemoveChunkserver) -> Text:
     name = store_names(state, command.store_id)
-    return Text("chunkserver.remove", name, "as lost" * command.lost)
+    return Text("chunkserver.remove", name, "as lost" if command.lost else "")
 
 
 @handles(RemoveChunkserver, NOTHING, fates.SERVERS, _removed)

@@ -45,7 +45,7 @@ class CreateExport(Command[Done]):
 
 def _hosts(command: CreateExport) -> str:
     hosts = prefixed("allow", (host.nqn for host in command.hosts))
-    return joined(hosts, "any host" * command.any_host)
+    return joined(hosts, "any host" if command.any_host else "")
 
 
 @handles(CreateExport, VOLUME_ID, fates.EXPORTS, "export.create", _hosts)
@@ -93,10 +93,11 @@ class UpdateExport(Command[Done]):
 
 
 def _changes(command: UpdateExport) -> str:
+    admitted = "any host" if command.any_host else "only named hosts"
     return joined(
         prefixed("allow", (host.nqn for host in command.allow)),
         prefixed("disallow", command.disallow),
-        ("any host" if command.any_host else "only named hosts") * command.sets_any_host,
+        admitted if command.sets_any_host else "",
         prefixed("on", command.gateways),
     )
 

@@ -241,6 +241,8 @@ def activate_gateway(state: MetaState, command: ActivateGateway) -> Done:
         return Done(changed=False)
     if command.gateway and command.gateway not in export.gateways:
         return Done(changed=False)
-    moved = bool(export.active) and command.gateway not in ("", export.active)
-    store_export(state, replace(export, active=command.gateway, failovers=export.failovers + moved))
+    failovers = export.failovers
+    if export.active and command.gateway not in ("", export.active):
+        failovers += 1
+    store_export(state, replace(export, active=command.gateway, failovers=failovers))
     return Done(changed=True)

@@ -83,8 +83,8 @@ class CreateMirror(Command[Done]):
 
 
 def _created(state: MetaState, command: CreateMirror) -> Text:
-    every = command.every_seconds and f"every {format_duration(command.every_seconds)}"
-    detail = joined(_names(state, command.volumes), command.remote.place, every or "")
+    every = f"every {format_duration(command.every_seconds)}" if command.every_seconds else ""
+    detail = joined(_names(state, command.volumes), command.remote.place, every)
     return Text("mirror.follow" if command.follows else "mirror.enable", command.name, detail)
 
 
@@ -247,7 +247,7 @@ def _promoted(state: MetaState, command: PromoteMirror) -> Text:
     mirror = state.mirrors.get(command.name)
     taken = mirror.complete if mirror and mirror.role is MirrorRole.STANDBY else None
     which = f"round {taken.number}" if taken and taken.number else ""
-    return Text("mirror.promote", command.name, joined("forced" * command.force, which))
+    return Text("mirror.promote", command.name, joined("forced" if command.force else "", which))
 
 
 def can_take_over(mirror: Mirror, peer_round: str) -> bool:
@@ -412,7 +412,7 @@ class DisableMirror(Command[Done]):
 
 
 def _disabled(state: MetaState, command: DisableMirror) -> Text:
-    detail = joined(_names(state, command.volumes), "forced" * command.force)
+    detail = joined(_names(state, command.volumes), "forced" if command.force else "")
     return Text("mirror.disable", command.name, detail)
 
 

@@ -103,7 +103,8 @@ class Draft:
         is_by_disk = pool.failure_domain is FailureDomain.CHUNKSERVER
         if is_by_disk or not closed or board.apart(copyset_id, source, others):
             return None
-        of_class = f"of class '{pool.settings.disk_class}' " * bool(pool.settings.disk_class)
+        disk_class = pool.settings.disk_class
+        of_class = f"of class '{disk_class}' " if disk_class else ""
         where = f"{of_class}in a {pool.failure_domain} other than {' and '.join(closed)}"
         text = f"pool '{pool.name}' needs a chunkserver {where}: add one"
         return text, Need("domain", pool.name, where)

@@ -35,7 +35,7 @@ def end_attachments(state: MetaState, survey: Survey, numbers: Numbers, unread: 
                 volume,
                 fence=Fence(*numbers.fence),
                 fenced_seq=volume.fence_seq + 1,
-                fence_seq=volume.fence_seq + 1 + is_unread,
+                fence_seq=volume.fence_seq + (2 if is_unread else 1),
             )
         state.put_volume(
             replace(

@@ -157,7 +157,7 @@ class CopysetReconciler:
             return largest
         if largest <= pool.replica_count + 1:
             return 0
-        return largest - (sizes[largest - 1] > len(ids) // 2)
+        return largest - 1 if sizes[largest - 1] > len(ids) // 2 else largest
 
     def _new_pool(self, pool_id: int, ids: range) -> Pool:
         sizes = Counter(len(voters) for i in ids if (voters := self._survey.voters(i)))
@@ -225,7 +225,8 @@ class CopysetReconciler:
             state.copysets[copyset_id] = Copyset(
                 copyset_id, replicas, preferred, pool.version, is_told, pinned
             )
-            moved_count += old is not None and old.replicas != replicas
+            if old is not None and old.replicas != replicas:
+                moved_count += 1
         if moved_count:
             text = f"Replicas of {moved_count} copysets of pool '{pool.name}' have moved."
             yield Difference("replicas_moved", pool.name, text)

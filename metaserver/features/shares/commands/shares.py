@@ -130,7 +130,7 @@ class UpdateShare(Command[ShareChanged]):
 
 
 def _changes(command: UpdateShare) -> str:
-    address = f"address {command.floating_address or 'removed'}" * command.sets_address
+    address = f"address {command.floating_address or 'removed'}" if command.sets_address else ""
     return joined(prefixed("allow", command.allow), prefixed("disallow", command.disallow), address)
 
 

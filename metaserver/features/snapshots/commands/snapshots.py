@@ -220,7 +220,7 @@ def _taken(state: MetaState, command: FinishSnapshots) -> Text | None:
     schedule = facts_of(taken[0]).schedule
     if schedule.startswith(POLICY_MARK):
         return None
-    reason = schedule and f"The schedule '{schedule}' was due."
+    reason = f"The schedule '{schedule}' was due." if schedule else ""
     return Text("snapshot.create", joined(*(each.name for each in taken)), reason=reason)
 
 

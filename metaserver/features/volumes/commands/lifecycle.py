@@ -229,7 +229,7 @@ class DeleteVolume(Command[Deleted]):
     trash_at_ms: int = 0  # not 0: the present time, and it goes to the trash if its pool has one
 
 
-@handles(DeleteVolume, VOLUME, fates.TRASH, "volume.delete", lambda c: "forced" * c.force)
+@handles(DeleteVolume, VOLUME, fates.TRASH, "volume.delete", lambda c: "forced" if c.force else "")
 def delete_volume(state: MetaState, command: DeleteVolume) -> Deleted:
     volume = state.need_plain_volume(command.name, command.volume_id, "deleted as a volume")
     check_not_standby(volume, "deleted")
