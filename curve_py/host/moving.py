@@ -193,7 +193,10 @@ def add_metaserver(
 def _roster_file(layout: Layout) -> Path | None:
     settings = layout.settings_file("metaserver")
     folder = read_toml(settings).get("data_dir", "") if settings.exists() else ""
-    return path if folder and (path := Path(folder, "members.json")).exists() else None
+    if not folder:
+        return None
+    path = Path(folder, "members.json")
+    return path if path.exists() else None
 
 
 def _apply(layout: Layout, edits: Mapping[Path, str]) -> None:

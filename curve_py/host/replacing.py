@@ -39,8 +39,10 @@ def remove_disks(
     host: Host, disks: Sequence[DiskRecord], consent: Consent, *, erase: bool = False
 ) -> None:
     """They drain together, so that no replica moves between them. Raises CurveError, OSError."""
-    if stores := [store for disk in disks if (store := own_disks.store_of(host, disk))]:
-        retire_stores(host.cluster, [store.store_id for store in stores], consent, host.note)
+    stores = [own_disks.store_of(host, disk) for disk in disks]
+    store_ids = [store.store_id for store in stores if store]
+    if store_ids:
+        retire_stores(host.cluster, store_ids, consent, host.note)
     for disk in disks:
         own_disks.take_off(host, disk, erase=erase)
 

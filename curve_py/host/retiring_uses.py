@@ -42,20 +42,18 @@ def uses_of(cluster: Cluster, names: Collection[str]) -> list[Use]:
         with contextlib.suppress(NotFoundError):
             nodes = {client.node_id for client in cluster.shares().get(listed.name).clients}
             mounted[listed.volume_id] = sorted(nodes.intersection(names))
-    uses = (
-        Use(
-            volume,
-            [
-                each.attachment_id
-                for each in volume.attachments
-                if (each.node_id in names or each.host in names) and not is_task(each.holder)
-            ],
-            [each.node_id for each in volume.publications if each.node_id in names],
-            mounted.get(volume.volume_id, []),
-        )
-        for volume in _volumes(cluster)
-    )
-    return [use for use in uses if use.attachment_ids or use.published_to or use.mounted_by]
+    uses = []
+    for volume in _volumes(cluster):
+        attachment_ids = [
+            each.attachment_id
+            for each in volume.attachments
+            if (each.node_id in names or each.host in names) and not is_task(each.holder)
+        ]
+        published_to = [each.node_id for each in volume.publications if each.node_id in names]
+        mounted_by = mounted.get(volume.volume_id, [])
+        if attachment_ids or published_to or mounted_by:
+            uses.append(Use(volume, attachment_ids, published_to, mounted_by))
+    return uses
 
 
 def check_unused(host: str, uses: Sequence[Use], *, has_gateway: bool) -> None:

@@ -275,14 +275,12 @@ def stop_strays(directory: ClusterDirectory, seconds: float = STOP_SECONDS) -> l
     found = dict(_started_for(directory))
     known = Processes(directory).recorded_pids()
     parents = {pid: _parent_of(pid) for pid in found}
-    strays = {
-        pid: started
-        for pid in found
-        if pid not in known
-        and parents[pid] not in known
-        and not _has_moved_away(pid, directory)
-        and (started := _started_at(pid))
-    }
+    strays = {}
+    for pid in found:
+        if pid in known or parents[pid] in known or _has_moved_away(pid, directory):
+            continue
+        if started := _started_at(pid):
+            strays[pid] = started
 
     def left() -> list[int]:
         return [pid for pid, started in strays.items() if _started_at(pid) == started]

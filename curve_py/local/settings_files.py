@@ -64,5 +64,7 @@ def rewrite(path: Path, text: str) -> None:
 
 
 def set_key(path: Path, key: str, value: object) -> None:
-    if (edited := with_key(path, text := read_settings(path), key, value)) != text:
+    text = read_settings(path)
+    edited = with_key(path, text, key, value)
+    if edited != text:
         rewrite(path, edited)

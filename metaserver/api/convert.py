@@ -83,6 +83,7 @@ def attachment_message(volume: Volume, attachment: Attachment) -> meta_pb2.Attac
 
 def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
     export = state.exports.get(volume.volume_id)
+    load = state.load_of(volume.volume_id)
     move = state.transfers.moves.get(volume.volume_id)
     flattening = state.transfers.flattenings.get(volume.volume_id) if volume.flattening else None
     host_nqns = {host.node_id: host.nqn for host in export.hosts} if export else {}
@@ -108,7 +109,7 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
         is_share=volume.volume_id in state.shares,
         is_exported=export is not None,
         is_snapshot=volume.snapshot is not None,
-        load_id=load.transfer_id if (load := state.load_of(volume.volume_id)) else 0,
+        load_id=load.transfer_id if load else 0,
         flatten_id=flattening.transfer_id if flattening else 0,
         move_id=move.transfer_id if move else 0,
         moving_to=move.move.pool_name if move and move.move else "",

@@ -109,14 +109,15 @@ class Shape:
             (field.name, shapes.form(hints[field.name]), field.default)
             for field in dataclasses.fields(cls)
         ]
+        schema_fields: list[tuple[str, Any] | tuple[str, Any, Any]] = []
+        for name, form, default in self._fields:
+            if default is dataclasses.MISSING:
+                schema_fields.append((name, form.schema))
+            else:
+                schema_fields.append((name, form.schema, None if form.read else default))
         self.schema = msgspec.defstruct(
             cls.__name__,
-            [
-                (name, form.schema)
-                if default is dataclasses.MISSING
-                else (name, form.schema, None if form.read else default)
-                for name, form, default in self._fields
-            ],
+            schema_fields,
             tag_field=TAG if tagged else None,
             forbid_unknown_fields=True,
             kw_only=True,

@@ -145,12 +145,12 @@ class Clocks:
 
 
 def _dissent(failures: Mapping[str, CurveError]) -> str:
-    told = (
-        f"that of {address} differs by {_about(1000 * seconds)}"
-        if (seconds := seconds_off(error))
-        else f"{address} does not answer"
-        for address, error in list(failures.items())[:_NAMED_MAX]
-    )
+    told = []
+    for address, error in list(failures.items())[:_NAMED_MAX]:
+        if seconds := seconds_off(error):
+            told.append(f"that of {address} differs by {_about(1000 * seconds)}")
+        else:
+            told.append(f"{address} does not answer")
     return f"No majority of the metaservers confirms the leader's clock: {', '.join(told)}."
 
 

@@ -184,13 +184,11 @@ class Instances:
 
         `stores` has the node and the time of each chunkserver's last heartbeat.
         """
-        calls = [
-            (name.name, process.heard_at)
-            for name, claims in self._names.items()
-            if name.service in _OF_NODES and not name.key
-            for process in (claims.holder, *(rival for rival, _ in claims.rivals.values()))
-            if process
-        ]
+        calls = []
+        for name, claims in self._names.items():
+            if name.service in _OF_NODES and not name.key:
+                rivals = [rival for rival, _ in claims.rivals.values()]
+                calls += [(name.name, each.heard_at) for each in (claims.holder, *rivals) if each]
         calls += stores
         seconds = self._patience_seconds(Name(Service.AGENT, "")) + _RESTART_SECONDS
         since = clock.monotonic() - seconds
@@ -205,12 +203,11 @@ class Instances:
 
     def crash_loops(self) -> Iterator[CrashLoop]:
         since = clock.monotonic() - _CRASHED_SECONDS
-        looping = {
-            (name.service, name.name): holder
-            for name, claims in self._names.items()
-            if (holder := claims.holder) and holder.crash_count and holder.heard_at > since
-            if not name.key
-        }
+        looping = {}
+        for known, claims in self._names.items():
+            holder = claims.holder
+            if holder and holder.crash_count and holder.heard_at > since and not known.key:
+                looping[known.service, known.name] = holder
         for (service, name), each in looping.items():
             yield CrashLoop(
                 service=service,

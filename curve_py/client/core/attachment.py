@@ -152,14 +152,16 @@ def _ended_predecessors(request: pb.AttachVolumeRequest) -> Operation[list[int]]
         volume: pb.Volume = yield Rpc("GetVolume", pb.GetVolumeRequest(name=request.name))
     except CurveError:
         return []
-    return [
-        each.id
-        for each in volume.attachments
-        if each.host == request.host
-        and is_same_program(each.holder, request.holder)
-        and (pid := each.pid or pid_of(each.holder))
-        and (pid == own_pid or not is_running_since(pid, each.attached_at_ms + CLOCK_SKEW_MS))
-    ]
+    left_ids = []
+    for each in volume.attachments:
+        if each.host != request.host or not is_same_program(each.holder, request.holder):
+            continue
+        pid = each.pid or pid_of(each.holder)
+        if not pid:
+            continue
+        if pid == own_pid or not is_running_since(pid, each.attached_at_ms + CLOCK_SKEW_MS):
+            left_ids.append(each.id)
+    return left_ids
 
 
 def attach_blocking(client: MetaClient, request: pb.AttachVolumeRequest) -> Attached:

@@ -24,9 +24,10 @@ Hosts = Sequence[NvmeHost | str]  # a text is the NQN of a host without a key
 
 def _host_messages(hosts: Hosts) -> list[pb.HostAccess]:
     given: Hosts = split_list(hosts) if isinstance(hosts, str) else hosts
+    records = [NvmeHost(each) if isinstance(each, str) else each for each in given]
     return [
         pb.HostAccess(nqn=h.nqn, key=h.key, controller_key=h.controller_key, read_only=h.read_only)
-        for h in (NvmeHost(each) if isinstance(each, str) else each for each in given)
+        for h in records
     ]
 
 

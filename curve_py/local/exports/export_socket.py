@@ -59,15 +59,24 @@ def owner_ids(owner: str) -> tuple[int, int]:
                 return pwd.getpwnam(name).pw_uid, -1
     user, _, group = owner.partition(":")
     try:
-        return (
-            int(user) if _is_id(user) else pwd.getpwnam(user).pw_uid if user else -1,
-            int(group) if _is_id(group) else grp.getgrnam(group).gr_gid if group else -1,
-        )
+        return _user_id(user), _group_id(group)
     except KeyError:
         raise InvalidError(
             f"This host has no user or group as in {owner!r}.",
             "Give --socket-owner as USER, USER:GROUP or :GROUP.",
         ) from None
+
+
+def _user_id(user: str) -> int:
+    if not user:
+        return -1
+    return int(user) if _is_id(user) else pwd.getpwnam(user).pw_uid
+
+
+def _group_id(group: str) -> int:
+    if not group:
+        return -1
+    return int(group) if _is_id(group) else grp.getgrnam(group).gr_gid
 
 
 def _is_id(text: str) -> bool:

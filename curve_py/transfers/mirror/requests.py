@@ -145,7 +145,8 @@ def _verified_sites(store: MirrorStore) -> dict[str, Site]:
     # Without the private key, only the worker can check the signatures.
     public = store.key.recipient if store.key and not store.key.identities else ""
     found = store.sites(ids, verify=not public).items()
-    if sites := {i: each for i, each in found if each and public in ("", each.recipient)}:
+    sites = {i: each for i, each in found if each and public in ("", each.recipient)}
+    if sites:
         return sites
     for each in filter(None, store.sites(ids, verify=False).values()):
         if not each.recipient:

@@ -98,6 +98,8 @@ function Dashboard({ view, query }) {
     <${Card} title="Findings" aside=${!report && `As of ${clock(health.atMs)}`}>
       <${Findings} report=${health.data} />
     <//>`;
+  const hasAnswered = status.data && session;
+  const waiting = hasAnswered ? "Loading…" : "Waiting for the cluster…";
   const content = html`
     <${Actions} session=${session}>
       <${View} status=${status.data} health=${report} isCurrent=${isCurrent}
@@ -110,7 +112,7 @@ function Dashboard({ view, query }) {
       <${Failures} failures=${failures} />
       ${!isCurrent && health.data?.findings.length > 0 && findings}
       <div class="stack ${status.error ? "stale" : ""}">
-        ${status.data && session && View ? content : html`<p class="empty">${status.data && session ? "Loading…" : "Waiting for the cluster…"}</p>`}
+        ${hasAnswered && View ? content : html`<p class="empty">${waiting}</p>`}
       </div>
     </main>`;
 }

@@ -40,7 +40,9 @@ export function interval(seconds) {
 
 /** @param {number} seconds A measured time, in at most two units. */
 export function duration(seconds) {
-  const step = seconds >= TIME_UNITS.d ? TIME_UNITS.h : seconds >= 120 ? TIME_UNITS.m : 1;
+  let step = 1;
+  if (seconds >= TIME_UNITS.d) step = TIME_UNITS.h;
+  else if (seconds >= 120) step = TIME_UNITS.m;
   return interval(Math.round(seconds / step) * step);
 }
 

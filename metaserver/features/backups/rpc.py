@@ -181,11 +181,20 @@ class BackupCalls(Calls):
             notes.lease(request.url, reading.backup, reading.reader, ended=reading.ended)
         notes.spare(request.url, request.spared)
         needed = notes.begin_deleting(request.url, set(request.deleting))
-        damaged = [
-            DamagedBackup(e.backup, e.name, request.url, volume.volume_id, clock.now_ms(), e.marked)
-            for e in sorted(request.damaged, key=lambda each: each.backup)[-DAMAGED_MAX:]
-            if (volume := _volume_of(state, e)) and is_visible(state, volume.volume_id)
-        ]
+        damaged = []
+        for entry in sorted(request.damaged, key=lambda each: each.backup)[-DAMAGED_MAX:]:
+            volume = _volume_of(state, entry)
+            if volume and is_visible(state, volume.volume_id):
+                damaged.append(
+                    DamagedBackup(
+                        entry.backup,
+                        entry.name,
+                        request.url,
+                        volume.volume_id,
+                        clock.now_ms(),
+                        entry.marked,
+                    )
+                )
         await notes.note((), set(request.intact))
         await notes.forget(request.deleted, request.remaining)
         if request.deleted:

@@ -98,21 +98,21 @@ def export_message(state: MetaState, heartbeats: GatewayHeartbeats, export: Expo
 
 def gateway_messages(state: MetaState, heartbeats: GatewayHeartbeats) -> list[pb.Gateway]:
     """The counts are those of the exports that the acting key may see."""
-    exports = {
-        name: [each for each in state.exports_on(name) if is_visible(state, each.volume_id)]
-        for name in state.gateways
-    }
-    return [
-        pb.Gateway(
-            name=name,
-            address=state.gateways[name].address,
-            export_count=len(exports[name]),
-            active_count=sum(each.active == name for each in exports[name]),
-            state=heartbeats.state_of(name).value,
-            version=last.version if (last := heartbeats.servers.get(name)) else "",
+    messages = []
+    for name, gateway in sorted(state.gateways.items()):
+        exports = [each for each in state.exports_on(name) if is_visible(state, each.volume_id)]
+        last = heartbeats.servers.get(name)
+        messages.append(
+            pb.Gateway(
+                name=name,
+                address=gateway.address,
+                export_count=len(exports),
+                active_count=sum(each.active == name for each in exports),
+                state=heartbeats.state_of(name).value,
+                version=last.version if last else "",
+            )
         )
-        for name in sorted(state.gateways)
-    ]
+    return messages
 
 
 def heartbeat_answer(

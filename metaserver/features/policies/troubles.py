@@ -71,12 +71,11 @@ def uncovered_trouble(state: MetaState, policy: Policy, volume: Volume) -> Troub
 
 async def find_suspects(state: MetaState, workers: Workers) -> list[int]:
     """The sorted ids of all volumes for which one of the two functions above may find a trouble."""
-    ids = {
-        task.volume_id
-        async for transfer_id in in_slices(state.transfers.open, 1000)
-        if (task := state.transfers.open.get(transfer_id)) and task.schedule
-        if workers.view(task)[2].error
-    }
+    ids = set()
+    async for transfer_id in in_slices(state.transfers.open, 1000):
+        task = state.transfers.open.get(transfer_id)
+        if task and task.schedule and workers.view(task)[2].error:
+            ids.add(task.volume_id)
     index = state.snapshots
     ids.update(index.failing, index.unverified, index.uncovered)
     ids.update(schedules.maybe_overdue(state, clock.now_ms()))

@@ -109,13 +109,13 @@ def lost_policies(state: MetaState, volume: Volume, pool: Pool) -> list[Policy]:
 
     running = [each for each in state.policies.values() if not policies.is_stopped(state, each)]
     gained = [each for each in running if covers(each, there) and not covers(each, volume)]
-    return [
-        each
-        for each in state.policies.values()
-        if (volume.schedule(POLICY_MARK + each.name) or covers(each, volume))
-        and not covers(each, there)
-        and not any(new.backup or not each.backup for new in gained)
-    ]
+    lost = []
+    for policy in state.policies.values():
+        applies_now = volume.schedule(POLICY_MARK + policy.name) or covers(policy, volume)
+        is_replaced = any(new.backup or not policy.backup for new in gained)
+        if applies_now and not covers(policy, there) and not is_replaced:
+            lost.append(policy)
+    return lost
 
 
 def check_switchable(state: MetaState, transfer: Transfer) -> None:

@@ -48,12 +48,13 @@ def filling_of(
             held[store_id] += size
             largest = max(largest, size)
         used_bytes += largest
-    rooms = [
-        (disk, free_bytes(heartbeat.report.usage) + held[store_id])
-        for store_id, disk in chunkservers.items()
-        if disk.life is ChunkserverLife.IN_SERVICE and pool.settings.accepts(disk)
-        if (heartbeat := heard.heartbeats.get(store_id)) and not heard.state_of(store_id).is_lost
-    ]
+    rooms = []
+    for store_id, disk in chunkservers.items():
+        if disk.life is not ChunkserverLife.IN_SERVICE or not pool.settings.accepts(disk):
+            continue
+        heartbeat = heard.heartbeats.get(store_id)
+        if heartbeat and not heard.state_of(store_id).is_lost:
+            rooms.append((disk, free_bytes(heartbeat.report.usage) + held[store_id]))
     # A pool with few copysets cannot use more stores than it has replicas.
     rooms.sort(key=lambda room: room[0].store_id not in held)
     del rooms[pool.copyset_count * pool.replica_count :]

@@ -603,16 +603,17 @@ class Recovery:
         told: dict[bytes, tuple[int, int]] = {}  # store -> process
 
         async def one_pass() -> Pace:
-            untold = [
-                (chunkserver, heartbeat.process)
-                for chunkserver in self._state.chunkservers.values()
-                if (heartbeat := self._health.heartbeat(chunkserver.store_id)) is not None
-                and (
-                    told.get(chunkserver.store_id) != heartbeat.process
-                    or self._health.is_unanswered(chunkserver.store_id)
-                )
-                and self._health.state_of(chunkserver.store_id) is StoreState.UP
-            ]
+            untold = []
+            for chunkserver in self._state.chunkservers.values():
+                store_id = chunkserver.store_id
+                heartbeat = self._health.heartbeat(store_id)
+                if heartbeat is None:
+                    continue
+                is_told = told.get(store_id) == heartbeat.process
+                if is_told and not self._health.is_unanswered(store_id):
+                    continue
+                if self._health.state_of(store_id) is StoreState.UP:
+                    untold.append((chunkserver, heartbeat.process))
             answers = await asyncio.gather(*(self._set_limits(c) for c, _ in untold))
             for (chunkserver, process), answered in zip(untold, answers, strict=True):
                 self._health.note_order(chunkserver.store_id, answered=answered)

@@ -118,19 +118,20 @@ class LossCalls(Calls):
                     "The recovery has already begun with another choice, which cannot be changed.",
                     "Repeat the command without --keep to wait for its end.",
                 )
-        commands = [
-            WriteOffMembers(
-                each,
-                reverted=not any(
-                    state.chunkservers[store].is_removed
-                    for store in state.members_of(state.copysets[each])
-                ),
-                lossless=each in lossless,
-                keep=b"" if each in lossless else keep,
+        commands = []
+        for each in needed:
+            if each in state.write_offs and not state.write_offs[each].lossless:
+                continue
+            members = state.members_of(state.copysets[each])
+            has_removed_member = any(state.chunkservers[store].is_removed for store in members)
+            commands.append(
+                WriteOffMembers(
+                    each,
+                    reverted=not has_removed_member,
+                    lossless=each in lossless,
+                    keep=b"" if each in lossless else keep,
+                )
             )
-            for each in needed
-            if each not in state.write_offs or state.write_offs[each].lossless
-        ]
         lossy = [each.copyset_id for each in commands if not each.lossless]
         await fence_users(self._replicator, lossy)
         await self._mark(lossy)

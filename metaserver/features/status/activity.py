@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import TypeVar
 
@@ -66,15 +66,8 @@ class ActivityMeter:
         last, state = self._last, self._replicator.state
         data_ids = (state.volumes[i].data_id for i in volume_ids if i in state.volumes)
         ranks = sorted(self._ranks[i] for i in data_ids if i in self._ranks)
-        named = (
-            pb.VolumeActivity(volume_id=volume.volume_id, name=volume.name, rates=each.rates)
-            for each in ((last.volumes[rank] for rank in ranks) if volume_ids else last.volumes)
-            if (volume := state.stored_as(each.volume_id))
-            and volume.owns_name
-            and not volume.hidden
-            and is_visible(state, volume.volume_id)
-        )
-        volumes = list(islice(named, limit))
+        measured = [last.volumes[rank] for rank in ranks] if volume_ids else last.volumes
+        volumes = list(islice(_with_names(state, measured), limit))
         return pb.Activity(at_ms=last.at_ms, total=sums.total, volumes=volumes, stores=sums.stores)
 
     async def load_of(self, volume_id: int) -> float:
@@ -186,3 +179,15 @@ def _rates(sums: Sums) -> pb.IoRates:
         write_latency_us=sums["write_ns"] / sums["writes"] / 1000 if sums["writes"] else 0,
         near_percent=100 * (sums["near"] / judged) if judged else None,
     )
+
+
+def _with_names(
+    state: MetaState, measured: Iterable[pb.VolumeActivity]
+) -> Iterator[pb.VolumeActivity]:
+    """Replaces data ids with volume ids and names, and omits what the acting key must not see."""
+    for each in measured:
+        volume = state.stored_as(each.volume_id)
+        if volume is None or volume.hidden or not volume.owns_name:
+            continue
+        if is_visible(state, volume.volume_id):
+            yield pb.VolumeActivity(volume_id=volume.volume_id, name=volume.name, rates=each.rates)

@@ -52,10 +52,10 @@ class ConditionCalls(Calls):
             raise InvalidError(f"One call reports on at most {CONDITION_VOLUMES_MAX} volumes.")
         state = await self._replicator.read_barrier()
         volumes = _own_volumes(state, request.volume_ids)
-        stores_of = {
-            pool_id: {s for c in state.copysets_of(state.pools[pool_id]) for s in c.replicas}
-            for pool_id in {volume.pool_id for volume in volumes}
-        }
+        stores_of = {}
+        for pool_id in {volume.pool_id for volume in volumes}:
+            copysets = state.copysets_of(state.pools[pool_id])
+            stores_of[pool_id] = {store for copyset in copysets for store in copyset.replicas}
         heard = self._meta.health.heard()
         tables = Tables.of(state)
         unheard = {i for i in state.chunkservers if heard.state_of(i) is StoreState.UNKNOWN}
@@ -72,7 +72,9 @@ class ConditionCalls(Calls):
         answer = pb.VolumeConditions()
         whole_pools = {pool_id for pool_id, stores in stores_of.items() if stores <= known}
         async for volume_id in in_slices(each.volume_id for each in volumes):
-            if (volume := (state := self._state).volumes.get(volume_id)) is None:
+            state = self._state
+            volume = state.volumes.get(volume_id)
+            if volume is None:
                 continue
             is_whole = volume.pool_id in whole_pools
             is_sound = is_whole and volume.pool_id not in troubled_pools

@@ -80,13 +80,15 @@ def count_planned(tables: Tables, heard: Heard) -> Counter[int]:
     if not resting:
         return Counter()
     view = assess(tables, heard)
-    return Counter(
-        copyset_id >> 32
-        for copyset_id in {each for store_id in resting for each in tables.held[store_id]}
-        if (seen := view.copyset(copyset_id)).leader is not None
-        and (missing := {*tables.copysets[copyset_id].replicas} - seen.healthy)
-        and missing <= resting
-    )
+    counts: Counter[int] = Counter()
+    for copyset_id in {each for store_id in resting for each in tables.held[store_id]}:
+        seen = view.copyset(copyset_id)
+        if seen.leader is None:
+            continue
+        missing = {*tables.copysets[copyset_id].replicas} - seen.healthy
+        if missing and missing <= resting:
+            counts[copyset_id >> 32] += 1
+    return counts
 
 
 def degraded_copysets(tables: Tables, heard: Heard) -> dict[int, CopysetCounts]:

@@ -100,11 +100,12 @@ class DeviceCalls(Calls):
 
     def _reported(self, age_seconds_max: float) -> list[pb.DeviceTrouble]:
         since = clock.monotonic() - KEPT_SECONDS
-        self._reports = {
-            node_id: recent
-            for node_id, of_node in self._reports.items()
-            if (recent := {agent: each for agent, each in of_node.items() if each[0] > since})
-        }
+        for node_id, of_node in list(self._reports.items()):
+            recent = {agent: each for agent, each in of_node.items() if each[0] > since}
+            if recent:
+                self._reports[node_id] = recent
+            else:
+                del self._reports[node_id]
         since = clock.monotonic() - age_seconds_max
         reports = (each for of_node in self._reports.values() for each in of_node.values())
         return list(chain.from_iterable(troubles for at, troubles in reports if at > since))

@@ -103,13 +103,15 @@ async def _of(state: MetaState, volume_ids: Iterable[int]) -> list[str]:
 
 async def _snapshots(state: MetaState, prefix: str) -> list[str]:
     """Reads the snapshots of at most one volume, because a cluster may have millions."""
-    index, (volume, mark, _) = state.snapshots, prefix.partition("@")
+    index = state.snapshots
+    volume, mark, _ = prefix.partition("@")
     if not mark:
-        volumes = [
-            name
-            async for name in in_slices(n for n in index.volume_names() if n.startswith(prefix))
-            if (ids := index.find(By.VOLUME_NAME, name)) and is_visible(state, ids[-1])
-        ]
+        matching = (name for name in index.volume_names() if name.startswith(prefix))
+        volumes = []
+        async for name in in_slices(matching):
+            ids = index.find(By.VOLUME_NAME, name)
+            if ids and is_visible(state, ids[-1]):
+                volumes.append(name)
         if len(volumes) != 1:
             return [f"{name}@" for name in volumes]
         [volume] = volumes

@@ -111,21 +111,21 @@ class Needs:
         """
         state = self._state
         heads = {each.volume_id for each in layers}
-        named_ids = [
-            i for i in (e.layer_id for e in layers) if i in state.volumes and i not in heads
-        ]
+        layer_ids = [each.layer_id for each in layers]
+        named_ids = [i for i in layer_ids if i in state.volumes and i not in heads]
         # A head or a deleted snapshot is measured as its volume without that volume's snapshots.
-        parts = {
-            owner: {*state.snapshots.find(By.VOLUME_ID, owner)}
-            | {e.layer_id for e in layers if e.volume_id == owner and e.layer_id in named_ids}
-            for owner in {each.volume_id for each in layers if each.layer_id not in named_ids}
-        }
-        overlapped = [
-            state.volumes[i]
-            for i in named_ids
-            if state.lineage.child_count(i) == 1 and not state.snapshots.find(By.COPY_OF, i)
-            if state.volumes[i].snapshot and not (top_counts and i == layers[0].layer_id)
-        ]
+        owners = {each.volume_id for each in layers if each.layer_id not in named_ids}
+        parts = {owner: {*state.snapshots.find(By.VOLUME_ID, owner)} for owner in owners}
+        for layer in layers:
+            if layer.volume_id in owners and layer.layer_id in named_ids:
+                parts[layer.volume_id].add(layer.layer_id)
+        overlapped = []
+        for i in named_ids:
+            if state.lineage.child_count(i) != 1 or state.snapshots.find(By.COPY_OF, i):
+                continue
+            is_uncovered = top_counts and i == layers[0].layer_id
+            if state.volumes[i].snapshot and not is_uncovered:
+                overlapped.append(state.volumes[i])
         ids = {*named_ids, *parts}.union(*parts.values())
         stored = await self.held_bytes(reader.pool_id, (data_id(i, reader.moves) for i in ids))
         held = {i: stored[data_id(i, reader.moves)] for i in ids}

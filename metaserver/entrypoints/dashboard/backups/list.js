@@ -74,9 +74,11 @@ export function Backups({ volume, search = "", repository, children }) {
 
   const isPartial = data?.repositories.some(({ error }) => error);
   const rows = data?.backups.map((backup) => ({ ...backup, id: backup.url + backup.backup_id }));
+  const verb = isPartial ? "can read" : "knows";
+  const subject = repository ? "It has" : `The repositories that the cluster ${verb} have`;
   const table = html`
     <${Table} columns=${[...COLUMNS, actionColumn(buttons)]} rows=${rows} id="id"
-        empty="${repository ? "It has" : `The repositories that the cluster ${isPartial ? "can read" : "knows"} have`} no backup${data?.which}." />`;
+        empty="${subject} no backup${data?.which}." />`;
   return html`
     <${Card} title="Backups" aside=${html`<button class="small" onClick=${setClick}>Refresh</button>`}>
       ${children}

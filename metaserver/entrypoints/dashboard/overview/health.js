@@ -38,9 +38,10 @@ export function Findings({ report }) {
   const follows = (each, cause) =>
     each.cause_code === cause.code && each.cause_subject === cause.subject;
   // The worst finding comes first, and a cause takes the place of its worst consequence.
-  const causes = report.findings.map(
-    (each) => (each.cause_code && report.findings.find((cause) => follows(each, cause))) || each,
-  );
+  const causes = report.findings.map((each) => {
+    if (!each.cause_code) return each;
+    return report.findings.find((cause) => follows(each, cause)) ?? each;
+  });
   const consequencesOf = (cause) => report.findings.filter((each) => follows(each, cause));
   const items = [...new Set(causes)].map((cause) => finding(cause, consequencesOf(cause)));
   return html`<ul class="findings stack">${items}</ul>`;

@@ -38,17 +38,24 @@ function Selector({ old }) {
     ${scope === "some" && lists}`;
 }
 
+/** @param {api.Answer} [policy] */
+function timingKind(policy) {
+  if (!policy || policy.at) return "at";
+  return policy.cron ? "cron" : "every";
+}
+
 /** @param {{old?: api.Answer}} props */
 function Timing({ old }) {
-  const [kind, setKind] = useState(!old || old.at ? "at" : old.cron ? "cron" : "every");
+  const [kind, setKind] = useState(timingKind(old));
   const fields = {
     at: { label: "Time of day", defaultValue: old?.at || "02:00" },
     every: { label: "Interval", defaultValue: interval(old?.every_seconds || 3600) },
     cron: { label: "Cron line", defaultValue: old?.cron || "0 2 * * 1-5" },
   };
+  const keepsZone = old && (old.cron || old.time_zone !== "UTC");
   const zone = html`
     <${Field} label="Time zone" name="time_zone" list="zones"
-        defaultValue=${old && (old.cron || old.time_zone !== "UTC") ? old.time_zone : Intl.DateTimeFormat().resolvedOptions().timeZone} />
+        defaultValue=${keepsZone ? old.time_zone : Intl.DateTimeFormat().resolvedOptions().timeZone} />
     <datalist id="zones">${Intl.supportedValuesOf("timeZone").map((name) => html`<option value=${name} />`)}</datalist>`;
   return html`
     <div class="pairs three">

@@ -288,13 +288,13 @@ def release_rounds(state: MetaState, command: ReleaseRounds) -> Done:
         if mirror.role is not MirrorRole.PRIMARY:
             refuse(mirror, "needs its newest round")
         mirror = replace(mirror, current=None, cursor="")
-    rounds = tuple(
-        mirrors.without_snapshots(each, {part.key for part in each.parts})
-        if each.round_id in command.round_ids
-        else each
-        for each in mirror.rounds
-    )
-    mirrors.store(state, replace(mirror, rounds=rounds), new_token=starts_anew)
+    rounds = []
+    for each in mirror.rounds:
+        if each.round_id in command.round_ids:
+            rounds.append(mirrors.without_snapshots(each, {part.key for part in each.parts}))
+        else:
+            rounds.append(each)
+    mirrors.store(state, replace(mirror, rounds=tuple(rounds)), new_token=starts_anew)
     remove_spent(state, mirror.name)
     return Done(changed=True)
 

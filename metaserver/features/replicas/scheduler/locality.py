@@ -80,12 +80,12 @@ class _Choice:
 
     def hand_over(self) -> None:
         """The greatest gains come first."""
-        wishes = [
-            (gain, -len(self._led[heir]), copyset.copyset_id, heir)
-            for copyset in map(self._copysets.__getitem__, self._busy)
-            for heir in copyset.replicas
-            if (gain := self._demand.gain(copyset.copyset_id, copyset.preferred_leader, heir))
-        ]
+        wishes = []
+        for copyset_id in self._busy:
+            copyset = self._copysets[copyset_id]
+            for heir in copyset.replicas:
+                if gain := self._demand.gain(copyset_id, copyset.preferred_leader, heir):
+                    wishes.append((gain, -len(self._led[heir]), copyset_id, heir))
         end = len(self._draft.decisions) + HAND_OVERS_MAX
         for gain, _, copyset_id, store_id in sorted(wishes, reverse=True):
             if len(self._draft.decisions) >= end:

@@ -24,12 +24,13 @@ def is_calm(draft: Draft) -> bool:
 def follow_classes(draft: Draft) -> None:
     """Moves replicas off the stores that lack the disk class of their pool."""
     board = draft.board
-    misplaced = {
-        copyset_id: store
-        for store in (board.usable if board.classes else ())
-        for copyset_id in board.held[store.store_id]
-        if copyset_id not in board.moving and not board.has_class(copyset_id, store)
-    }
+    if not board.classes:
+        return
+    misplaced = {}
+    for store in board.usable:
+        for copyset_id in board.held[store.store_id]:
+            if copyset_id not in board.moving and not board.has_class(copyset_id, store):
+                misplaced[copyset_id] = store
     for position, copyset_id in enumerate(draft.in_turn(misplaced)):
         if draft.looks >= LOOKS_MAX:
             draft.estimate(len(misplaced) - position if draft.running else 0)
@@ -78,12 +79,14 @@ def widen(draft: Draft) -> None:
 def separate(draft: Draft) -> None:
     """Copysets that break their pool's rule (R26) wait for no failure elsewhere in the cluster."""
     board = draft.board
-    spare = {
-        pool_id: (pool.failure_domain, domains)
-        for pool_id, pool in draft.tables.pools.items()
-        if pool.failure_domain is not FailureDomain.CHUNKSERVER and pool.replica_count > 1
-        if (domains := {store.domains[pool.failure_domain] for store in board.usable_for(pool_id)})
-    }
+    spare = {}
+    for pool_id, pool in draft.tables.pools.items():
+        level = pool.failure_domain
+        if level is FailureDomain.CHUNKSERVER or pool.replica_count <= 1:
+            continue
+        domains = {store.domains[level] for store in board.usable_for(pool_id)}
+        if domains:
+            spare[pool_id] = (level, domains)
     crowded = []
     for copyset_id, members in board.members.items() if spare else ():
         if copyset_id >> 32 in spare and copyset_id not in board.moving:
@@ -100,14 +103,14 @@ def _part_disks(draft: Draft) -> None:
     """Replicas can be on one disk if they were placed before that was known."""
     board, limits = draft.board, draft.limits
     sharing = {s.store_id: s for s in board.usable if s.chunkserver.shared_disk}
-    doubled = {
-        copyset_id: store
-        for store_id, store in sharing.items()
-        for copyset_id in board.held[store_id]
-        if copyset_id not in board.moving
-        and sum(member in sharing for member in board.members[copyset_id]) > 1
-        and board.shares_disk(copyset_id, store)
-    }
+    doubled = {}
+    for store_id, store in sharing.items():
+        for copyset_id in board.held[store_id]:
+            if copyset_id in board.moving:
+                continue
+            sharing_count = sum(member in sharing for member in board.members[copyset_id])
+            if sharing_count > 1 and board.shares_disk(copyset_id, store):
+                doubled[copyset_id] = store
     for copyset_id in draft.in_turn(doubled):
         if draft.looks >= LOOKS_MAX:
             return

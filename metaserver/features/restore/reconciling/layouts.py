@@ -192,11 +192,14 @@ class Footprint:
     def _snapshots(self) -> set[tuple[int, frozenset[int]]]:
         """The highest chunk and the copysets of each snapshot."""
         survey = self._survey
-        return {
-            (survey.last_chunk(i), frozenset(c & _INDEX_MASK for c in survey.traces(i)))
-            for i in self._family
-            if not survey.is_deleted(i) and any(x.is_snapshot for x in islice(survey.layers(i), 1))
-        }
+        found = set()
+        for i in self._family:
+            if survey.is_deleted(i):
+                continue
+            if any(layer.is_snapshot for layer in islice(survey.layers(i), 1)):
+                indexes = frozenset(copyset_id & _INDEX_MASK for copyset_id in survey.traces(i))
+                found.add((survey.last_chunk(i), indexes))
+        return found
 
     def _has_cuts(self, layout: Layout) -> bool:
         """Whether the snapshots reach only copysets that have them, also where they have no data.
