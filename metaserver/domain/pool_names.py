@@ -8,18 +8,29 @@ Thread: the asyncio loop.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import replace
+from typing import NamedTuple
 
 from curve_py.base.types import DELETED_MARK
 from metaserver.domain import mirrors, policies
 from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
+from metaserver.features.mirrors.records import Mirror
+from metaserver.features.policies.records import Policy
+from metaserver.features.repositories.records import NamedRepository
+
+
+class _Users(NamedTuple):
+    """The records, other than keys, that refer to a pool's name."""
+
+    repositories: list[NamedRepository]
+    policies: list[Policy]
+    mirrors: list[Mirror]
 
 
 def free_name(state: MetaState, name: str) -> None:
-    """For the command that creates a pool of this name."""
+    """Makes all records refer to "NAME (deleted)". The command that creates a pool calls it."""
     if state.log_version < LOG_0_7:
         return  # The leader has called `check_name_is_free`.
     former = name + DELETED_MARK
@@ -29,17 +40,16 @@ def free_name(state: MetaState, name: str) -> None:
 
     for key in [each for each in state.keys.values() if each.pool == name]:
         state.keys[key.name] = replace(key, pool=former)
-    for repository in [each for each in state.repositories.values() if each.pool == name]:
+    users = _users(state, name)
+    for repository in users.repositories:
         state.repositories[repository.name] = replace(repository, pool=former)
     # These two take versions of the state, so their order must be the same everywhere (R16).
-    for _, policy in sorted(state.policies.items()):
-        if name in (policy.key_pool, *policy.selector.pools):
-            pools = tuple(sorted(set(map(renamed, policy.selector.pools))))
-            selector, key_pool = replace(policy.selector, pools=pools), renamed(policy.key_pool)
-            policies.revise(state, replace(policy, selector=selector, key_pool=key_pool))
-    for _, mirror in sorted(state.mirrors.items()):
-        if mirror.pool_name == name:
-            mirrors.store(state, replace(mirror, pool_name=former))
+    for policy in sorted(users.policies, key=lambda each: each.name):
+        pools = tuple(sorted(set(map(renamed, policy.selector.pools))))
+        selector, key_pool = replace(policy.selector, pools=pools), renamed(policy.key_pool)
+        policies.revise(state, replace(policy, selector=selector, key_pool=key_pool))
+    for mirror in sorted(users.mirrors, key=lambda each: each.name):
+        mirrors.store(state, replace(mirror, pool_name=former))
 
 
 def check_name_is_free(state: MetaState, name: str) -> None:
@@ -47,21 +57,25 @@ def check_name_is_free(state: MetaState, name: str) -> None:
 
     Keys do not count, because the leader revokes them. Raises RefusedError.
     """
-    if state.log_version < LOG_0_7 and (user := next(_users(state, name), None)):
+    if state.log_version >= LOG_0_7:
+        return
+    users = _users(state, name)
+    described = [
+        *(f"Repository '{each.name}'" for each in users.repositories),
+        *(f"Policy '{each.name}'" for each in users.policies),
+        *(f"Mirror '{each.name}'" for each in users.mirrors),
+    ]
+    if described:
         raise RefusedError(
             Reason.CONFLICT,
-            f"{user} belongs to a deleted pool '{name}', and would pass to the new one.",
+            f"{described[0]} belongs to a deleted pool '{name}', and would pass to the new one.",
             "Delete it, choose another name, or complete the upgrade with `curve feature enable`.",
         )
 
 
-def _users(state: MetaState, name: str) -> Iterator[str]:
-    for repository in state.repositories.values():
-        if repository.pool == name:
-            yield f"Repository '{repository.name}'"
-    for policy in state.policies.values():
-        if name in (policy.key_pool, *policy.selector.pools):
-            yield f"Policy '{policy.name}'"
-    for mirror in state.mirrors.values():
-        if mirror.pool_name == name:
-            yield f"Mirror '{mirror.name}'"
+def _users(state: MetaState, name: str) -> _Users:
+    return _Users(
+        [each for each in state.repositories.values() if each.pool == name],
+        [each for each in state.policies.values() if name in (each.key_pool, *each.selector.pools)],
+        [each for each in state.mirrors.values() if each.pool_name == name],
+    )
