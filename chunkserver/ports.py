@@ -357,7 +357,9 @@ class NativeStore(Protocol):
         ...
 
     def set_limits(self, sync_bytes_per_second: int, syncs_at_once: int) -> None:
-        """Of being filled; 0: no limit. In force until the process ends."""
+        """Limits the backfill of this store's replicas until the process exits. 0 means no
+        limit.
+        """
         ...
 
     def mapped_bytes(self, volume_id: int) -> int:
@@ -396,7 +398,9 @@ class NativeStore(Protocol):
     def cancel(self, ticket: int) -> None: ...
 
     def trace(self, volume_id: int, duration_ms: int) -> int:
-        """Of the volume's writes that are led here. Ticket, then TraceDone when it is over."""
+        """Traces the volume's writes in the copysets that this store leads. Returns a ticket;
+        TraceDone follows when the trace is over.
+        """
         ...
 
     def look(self) -> NativeStatus: ...

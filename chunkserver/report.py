@@ -90,7 +90,7 @@ def report_for_people(status: dict[str, Any]) -> pb.StoreReport:
 
 
 def leaders(status: dict[str, Any]) -> dict[int, bytes]:
-    """Who leads each copyset as far as this store knows; empty bytes when it does not."""
+    """Returns the leader of each copyset as far as this store knows it, or empty bytes."""
     return {int(c["id"]): id_bytes(c.get("leader")) for c in status.get("copysets", ())}
 
 

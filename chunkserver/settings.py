@@ -169,7 +169,7 @@ class ChunkserverSettings(StoreServerSettings):
         return self.data_device or self.store_path / "data"
 
     def sizes(self, data_device_bytes: int, wal_device_bytes: int) -> tuple[int, int]:
-        """Of data and log when formatting; 0: all that the device has."""
+        """Returns the sizes of the data and the log for formatting. 0 means the whole device."""
         data = self.data_bytes or (0 if self.data_device else _DATA_BYTES)
         if self.wal_device:
             most = LOG_BYTES_MAX if wal_device_bytes > LOG_BYTES_MAX else 0

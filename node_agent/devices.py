@@ -196,7 +196,7 @@ class Devices:
         return self.message(served)
 
     def messages(self, volume_id: int = 0) -> list[pb.Device]:
-        """Of one volume, or of all in their order."""
+        """Describes the device of one volume, or all devices in the order of their volume ids."""
         ids = [volume_id] if volume_id else sorted(self._served)
         return [self.message(self._served[each]) for each in ids if each in self._served]
 
@@ -279,7 +279,7 @@ class Devices:
         return volume
 
     def _find(self, name: str, volume_id: int, among: Iterable[Served] = ()) -> Served | None:
-        """Of two with one name the later volume is meant: the other was deleted."""
+        """If two volumes have the name, it returns the later one, for the other was deleted."""
         if not name and not volume_id:
             raise InvalidError("A volume is named by its name or its id.")
         found = [
@@ -720,7 +720,7 @@ def _ended(devices: list[Served]) -> list[Served]:
 
 
 async def _to_its_end(work: Coroutine[Any, Any, None]) -> None:
-    """Whoever waits for it and is cancelled goes on to wait, and is cancelled then."""
+    """Runs `work` to its end. If the caller is cancelled, that takes effect only afterwards."""
     task = asyncio.create_task(work)
     try:
         await asyncio.shield(task)

@@ -28,7 +28,7 @@ class Identity:
 
     @property
     def holder(self) -> str:
-        """Of a new attachment; people read it too."""
+        """The holder's name for a new attachment. Both programs and people read it."""
         text = f"agent {self.agent_id} pid {os.getpid()} on node {self.node_id}"
         return text[:_HOLDER_CHARACTERS_MAX]
 

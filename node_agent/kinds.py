@@ -57,33 +57,40 @@ class Kind(ABC):
 
     @abstractmethod
     def numbers(self) -> list[int]:
-        """Of all devices of this type on the machine, whosever they are."""
+        """Returns the numbers of all devices of this type on the machine, also of foreign ones."""
 
     @abstractmethod
     def make(self, record: Record, volume: int, shape: Shape, keep: Keep) -> tuple[int, Record]:
-        """The export, and the record with the device's number. Leaves nothing when it raises, but
-        perhaps what a kernel call that was cut off still makes. Raises CurveError.
+        """Creates the device. Returns its export, and the record with the device's number.
+
+        Raises CurveError. It then leaves nothing behind, except what an interrupted kernel call may
+        still create.
         """
 
     @abstractmethod
     def why_lost(self, descriptor: int) -> str:
-        """Why a device of an earlier agent cannot be taken up; "": it can."""
+        """Returns why a device of an earlier agent cannot be taken up, or "" if it can."""
 
     @abstractmethod
     def take_up(self, record: Record, volume: int, descriptor: int) -> int:
-        """The export in place of the one of an earlier agent: with `volume`, which was opened with
-        a new epoch (R12). What that one has not answered is asked again. Raises CurveError.
+        """Replaces the export of an earlier agent, and returns the new export.
+
+        `volume` was opened with a new epoch (R12). Requests that the earlier agent has not answered
+        are sent again. Raises CurveError.
         """
 
     @abstractmethod
     def give_up(self, record: Record, descriptor: int) -> int:
-        """All I/O to the device of an earlier agent fails from now on. The export that sees to it,
-        or 0. Raises CurveError: it has gone.
+        """Makes all I/O to the device of an earlier agent fail from now on.
+
+        Returns the export that fails the requests, or 0. Raises CurveError if the device has gone.
         """
 
     @abstractmethod
     def cannot_continue(self, export: int) -> str:
-        """After take_up: why requests of the earlier agent would wait for ever; ""."""
+        """Is called after `take_up`. Returns why the requests that the earlier agent has left would
+        wait for ever, or "" if they continue.
+        """
 
     @abstractmethod
     def grow(self, export: int, record: Record, size_bytes: int) -> None:

@@ -37,5 +37,5 @@ class Served:
         return self.kind.path(self.record.number)
 
     def is_there(self) -> bool:
-        """Of one that may have gone: whether its number is still its own."""
+        """Whether the device still exists, and its number has not passed to another volume."""
         return self.kind.is_device_of(self.record.number, self.record.volume_uuid)

@@ -42,7 +42,7 @@ class Succession:
 
     @property
     def may_leave(self) -> bool:
-        """Of a holder that stands by: the devices do not need it."""
+        """Whether a holder that stands by may exit, because the devices do not need it."""
         return self._keeper is None or self._keeper.may_leave
 
     @property

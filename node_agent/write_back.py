@@ -21,8 +21,9 @@ def _holders(device: str) -> list[str]:
 
 
 def write_back(devices: Iterable[str], seconds: float) -> None:
-    """Also of file systems on them, in whichever mount namespace. Returns after so long at most; a
-    program that still waits ends with its device.
+    """Flushes the devices and the file systems on them, in any mount namespace.
+
+    It returns after at most `seconds`. A flush that still waits then ends with its device.
     """
     deadline = time.monotonic() + seconds
     try:

@@ -117,7 +117,9 @@ LOG_BYTES_MAX = 16 * 1024**3  # by default: memory and the time of a start grow 
 
 
 def log_bytes(store_bytes: int) -> int:
-    """Of a store's log where nothing else is said, on top of the store: a tenth, up to 16 GiB."""
+    """Returns the default size of a store's log: a tenth of the store, up to 16 GiB. The log needs
+    this space in addition to the store.
+    """
     return min(max(store_bytes // 10, 256 * 1024**2), LOG_BYTES_MAX)
 
 

@@ -58,7 +58,7 @@ class Examination:
 
 
 def examine(wanted: str = "auto") -> Examination:
-    """Of the machine that this runs on, with the privileges of this process."""
+    """Examines this machine, with the privileges of this process."""
     needed, fuse, nbd = [probe_kernel(), _privilege(), probe_io_uring()], _fuse(), _nbd()
     ublk, is_preferred = probe_ublk()
     choice = _choose_ublk(needed, ublk, is_preferred, wanted) or _choose(needed, fuse, nbd, wanted)
@@ -138,7 +138,7 @@ def kernel_version(release: str = "") -> tuple[int, int]:
 
 
 def probe_kernel(release: str = "") -> Finding:
-    """Of this machine, unless the `release` of another one is given."""
+    """Checks this machine's kernel, unless the `release` of another kernel is given."""
     name = release or platform.release()
     if kernel_version(release) >= _KERNEL_MIN:
         return Finding("kernel", True, f"Linux {name}.")

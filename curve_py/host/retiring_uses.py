@@ -66,9 +66,10 @@ def check_unused(host: str, uses: Sequence[Use], *, has_gateway: bool) -> None:
 
 
 def end_uses(cluster: Cluster, names: Collection[str], earlier: Sequence[Use]) -> list[Use]:
-    """Also awaits the fences of `earlier` uses, which other steps may have ended. Returns all.
+    """Ends the host's uses of volumes, and returns them together with the `earlier` ones.
 
-    Raises CurveError, also if the host still has a volume afterwards.
+    It also waits for the fences of the `earlier` uses, which other steps may have ended. Raises
+    CurveError, also if the host still has a volume afterwards.
     """
     present = uses_of(cluster, names)
     for use in present:  # All end before a copyset that is down can hold one up.

@@ -72,7 +72,10 @@ def check_not_removed(host: Host, named: Sequence[DiskRecord], *, adds_metaserve
 
 
 def disk_uses(host: Host, disks: Sequence[DiskRecord]) -> tuple[list[DiskUse], list[str]]:
-    """Also returns sentences. A store's settings count until the cluster knows its class."""
+    """Returns which pools take each disk, and sentences that tell the operator so.
+
+    The disk class comes from a store's settings until the cluster knows it.
+    """
     pools, uses, sentences = host.cluster.pools(), [], []
     classes = {store.store_id: store.disk_class for store in host.cluster.chunkservers()}
     for disk in disks:

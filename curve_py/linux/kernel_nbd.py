@@ -120,7 +120,7 @@ def device_number(number: int) -> tuple[int, int]:
 
 
 def free_numbers() -> list[int]:
-    """Of devices that nobody has, and then one that does not exist yet."""
+    """Returns the numbers of the unused devices, and then one number that has no device yet."""
     numbers = sorted(
         int(entry.name[3:]) for entry in _BLOCK.glob("nbd*") if entry.name[3:].isdigit()
     )
@@ -206,7 +206,7 @@ def goes_with_last_close(number: int, uuid: str, goes: bool) -> None:
 
 
 def disconnect(number: int) -> None:
-    """Also while it is open: all its I/O fails. Raises CurveIoError."""
+    """Disconnects the device even if it is open, so that all its I/O fails. Raises CurveIoError."""
     _ask(_DISCONNECT, {"NBD_ATTR_INDEX": number})
 
 

@@ -73,7 +73,9 @@ class LocalAgent:
 
     @property
     def pid(self) -> int | None:
-        """Of the holder, or of a worker that has lost it; None: unknown, or none runs."""
+        """The pid of the agent's holder, or of a worker that has lost its holder. It is None if no
+        agent runs or the pid is unknown.
+        """
         if self._foreign:
             return None
         return self._processes.pid(AGENT) or self._worker_pid()
@@ -93,8 +95,9 @@ class LocalAgent:
         return "down" if self._directory.config_file(AGENT).exists() else ""
 
     def client(self, *words: str) -> AgentClient:
-        """Of the agent that runs, for the command `curve WORDS`. Raises UnavailableError when none
-        does, ConflictError when it is another user's.
+        """Returns a client of the running agent, for the command `curve WORDS`.
+
+        Raises UnavailableError if no agent runs, and ConflictError if it belongs to another user.
         """
         if not self.is_running:
             raise UnavailableError(
@@ -195,7 +198,7 @@ class LocalAgent:
         return self._processes.stop([AGENT], seconds)
 
     def _worker_pid(self) -> int | None:
-        """Of the worker, which writes it into the file that it locks."""
+        """Reads the worker's pid from the file that the worker locks."""
         try:
             pid = int((self.socket.parent / "lock").read_text())
             command = Path(f"/proc/{pid}/cmdline").read_bytes()
@@ -206,7 +209,9 @@ class LocalAgent:
 
     @property
     def _owner(self) -> int:
-        """Who may ask it; else the kernel refuses the socket, or the folder that it is in."""
+        """Returns the user who may call the agent. The kernel denies other users its socket or the
+        socket's folder.
+        """
         try:
             return self.socket.stat().st_uid
         except PermissionError:
@@ -303,7 +308,7 @@ def _has_devices(directory: ClusterDirectory) -> bool:
 
 
 def may_make_devices(pid: int | None = None) -> bool:
-    """Also where it is hidden what rights the process has."""
+    """Whether the process may create devices. It is assumed to if its rights cannot be read."""
     try:
         return memory.may_make_devices(pid)
     except OSError:

@@ -535,6 +535,6 @@ def _quoted(text: str) -> str:
 
 
 def _first(silent: Mapping[str, str]) -> str:
-    """Who has not answered, and why."""
+    """Names the first server that has not answered, with the reason."""
     name, why = next(iter(silent.items()))
     return f"{name} has not answered ({why.rstrip('.')})"

@@ -103,7 +103,9 @@ class Processes:
         return pid if started and _started_at(pid) == started and self.is_own(pid) else None
 
     def is_own(self, pid: int) -> bool:
-        """Of a process that a file in the directory names: it is not that of an original."""
+        """Whether a process that a file in the directory names belongs to this cluster, and not to
+        the original from which the directory was copied.
+        """
         here = self._directory.path.resolve()
         return _logs_in(pid) == here or find_origin(self._directory) is None
 
@@ -211,7 +213,7 @@ class Processes:
         return "it did not say why; perhaps it was killed."
 
     def _exit_code(self, name: str) -> int | None:
-        """Of its last process, if that was a child of ours."""
+        """Returns the exit code of the last process of this name, if that was our child."""
         child = self._children.get(name)
         if child is None:
             return None
@@ -223,7 +225,7 @@ class Processes:
         return None
 
     def _last_lines(self, name: str) -> list[str]:
-        """Of its log, since its last start."""
+        """Returns the last lines that the process has logged since its last start."""
         began_at = self._recorded(name)[2]
         try:
             with open(self._directory.log_file(name), "rb") as file:
@@ -249,7 +251,7 @@ class Processes:
         return list(running)
 
     def recorded_pids(self) -> set[int]:
-        """Of all that run."""
+        """Returns the pids of all recorded processes that still run."""
         names = [record.stem for record in self._directory.run_dir.glob("*.pid")]
         return {pid for name in names if (pid := self.pid(name)) is not None}
 

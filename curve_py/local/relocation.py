@@ -1,4 +1,6 @@
-"""Makes a copied or moved cluster directory independent of its original (client/origin.py).
+"""Makes a copied or moved cluster directory independent of its original.
+
+curve_py/client/discovery/origin.py detects such a directory.
 
 It gets its own paths, ports and secret. The new secret is what keeps the two apart for certain:
 the stores remember the original's addresses, and a call there is refused. Only those values are

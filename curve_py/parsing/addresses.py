@@ -65,7 +65,7 @@ def parse_addresses(given: str | Iterable[str]) -> list[str]:
 
 
 def is_loopback(address: str) -> bool:
-    """Of IP:PORT in its normal form. The answer does not depend on the version of Python (R16)."""
+    """Takes IP:PORT in its normal form. The answer does not depend on Python's version (R16)."""
     return address.startswith(("127.", "[::1]:"))
 
 

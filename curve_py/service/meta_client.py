@@ -100,8 +100,10 @@ class _Stub(
 
 
 class _Route:
-    """Whom to ask next. Hints interrupt the round of all addresses, and never start it anew: what
-    is hinted may be a name that only others can resolve.
+    """Chooses the metaserver to ask next.
+
+    A hint interrupts the round of all addresses but never restarts it, because the hinted name may
+    be one that this host cannot resolve.
     """
 
     def __init__(self, known: KnownMetaservers) -> None:
@@ -204,7 +206,7 @@ class _Attempts:
         )
 
     def _most_refuse(self) -> bool:
-        """And each was asked: there is no leader that would not."""
+        """Whether all members were asked and most have refused, so that any leader would too."""
         known = self._route.known.members
         return self._asked.issuperset(known) and 2 * len(self._refusals) > len(known)
 

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 
 
 class NativeEvents:
-    """One descriptor and whoever drains it."""
+    """Waits for events on one descriptor of a native module, and drains them."""
 
     def __init__(self, fileno: Callable[[], int]) -> None:
         self._fileno = fileno

@@ -53,7 +53,7 @@ def check_header(header: common_pb2.RequestHeader) -> None:
 
 
 def request_id_of(header: common_pb2.RequestHeader) -> bytes:
-    """Of a request that changes something (R16). Raises InvalidError."""
+    """Returns the id that every request for a change must have (R16). Raises InvalidError."""
     if len(header.request_id) != 16:
         raise InvalidError("A request that changes something needs a request id of 16 bytes.")
     return header.request_id

@@ -91,7 +91,9 @@ def handles(
 
 @cache
 def declarations() -> Mapping[type, Declaration]:
-    """Of all commands. No list names them, so none can be missing when the log is replayed."""
+    """Returns the declarations of all commands. It finds their modules itself, so that no forgotten
+    entry in a list can break the replay of the log.
+    """
     importlib.import_module("metaserver.domain.cluster")
     importlib.import_module("metaserver.domain.old_formats")
     for module in feature_modules("commands"):

@@ -69,7 +69,7 @@ def oldest(volume: Volume) -> Attachment:
 
 
 def without_attachments(volume: Volume, remaining: tuple[Attachment, ...]) -> Volume:
-    """R12: with the fence that shuts out whoever is not among `remaining`."""
+    """Keeps only the `remaining` attachments, and raises the fence to shut out the others (R12)."""
     if remaining == volume.attachments:
         return volume
     return replace(

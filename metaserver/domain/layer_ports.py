@@ -86,7 +86,7 @@ class StoreCount:
 
 class SpaceGateway(Protocol):
     async def count_space(self, store: Chunkserver, copyset_ids: Sequence[int]) -> StoreCount:
-        """Of the store's replicas of these copysets. Raises UnreachableError."""
+        """Counts the space of the store's replicas of these copysets. Raises UnreachableError."""
         ...
 
 

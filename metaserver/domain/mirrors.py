@@ -93,7 +93,7 @@ def is_holder(state: MetaState, volume: Volume, holder: str) -> bool:
 
 
 def newest_snapshot(state: MetaState, volume: Volume) -> Volume | None:
-    """Of a member, in the newest complete round."""
+    """Returns the snapshot that a mirror's member has in the newest complete round."""
     newest = state.mirrors[place_of(volume).name].complete
     return state.volumes.get(newest.snapshot_id(place_of(volume).key)) if newest else None
 

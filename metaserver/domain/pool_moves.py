@@ -123,7 +123,9 @@ def offer_round(state: MetaState, hidden: Volume) -> None:
 
 
 def twins_of(state: MetaState, move: PoolMove) -> list[Volume]:
-    """Also the empty snapshot, and twins whose originals are deleted by now. In order of id."""
+    """Returns the hidden snapshots of the move's target in order of id. They include the empty
+    snapshot, and twins whose originals are deleted by now.
+    """
     hidden = map(state.volumes.__getitem__, sorted(state.snapshots.hidden))
     return [each for each in hidden if each.snapshot and each.snapshot.volume_id == move.target_id]
 

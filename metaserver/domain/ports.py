@@ -64,7 +64,7 @@ class ProposalFailed:
 
 @dataclass(frozen=True, slots=True)
 class LeaderChanged:
-    """Who leads as far as this node knows. It says nothing yet of what has been applied here."""
+    """This node has learned of a change of leader. It may not have applied the log yet."""
 
     term: int
     leader_id: bytes | None
@@ -205,8 +205,10 @@ class UnreachableError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class CopysetOutcome:
-    """Of a fence or a deletion: where it is applied, who is said to lead the rest (None: unknown),
-    and who refuses it because a replica has no room for fences of more volumes.
+    """A store's answer to a fence or a deletion, by copyset.
+
+    `not_leader` pairs a copyset with its presumed leader, or with None if that is unknown. The
+    copysets in `no_space` refuse because a replica has no space for the fences of more volumes.
     """
 
     applied: tuple[int, ...]
@@ -236,7 +238,9 @@ class MemberChange(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ChangeOutcome:
-    """Of a change of members: not applied either because another leads, or because of `busy`."""
+    """The answer to a change of members. If it is not applied, either another replica leads, or
+    `busy` gives the reason.
+    """
 
     applied: bool
     leader: bytes | None = None
@@ -259,9 +263,10 @@ class VolumeExtent:
 
 @dataclass(frozen=True, slots=True)
 class CheckOutcome:
-    """Of the check of a volume in one copyset: `error` says why not, `leader` who is to be asked.
+    """The result of checking a volume in one copyset.
 
-    What was found is passed on to people as it is.
+    If the check was not done, `error` gives the reason, or `leader` names the store to ask instead.
+    The findings are passed on to the user unchanged.
     """
 
     led: bool
@@ -387,8 +392,10 @@ class ChunkserverGateway(Protocol):
         lost: tuple[bytes, ...],
         term: int,
     ) -> Survivor:
-        """Of the survivors only the one with the best log is to lead, and all of them are to let
-        clients in again only once it has every fence (R12).
+        """Orders one step of a forced reconfiguration.
+
+        Only the survivor with the best log may become the leader. The survivors may admit clients
+        again only once that leader has every fence (R12).
         """
         ...
 

@@ -61,6 +61,6 @@ class PostponedError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Done:
-    """Of commands that have nothing to tell."""
+    """The result of a command that returns no record."""
 
     changed: bool

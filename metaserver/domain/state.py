@@ -355,7 +355,9 @@ class MetaState:
         return (self.copysets[first + index] for index in range(start, stop or pool.copyset_count))
 
     def members_of(self, copyset: Copyset) -> tuple[bytes, ...]:
-        """Whom clients may ask: the replicas, and a target that is on its way to be one. Sorted."""
+        """Returns the stores that clients may ask, sorted: the replicas and a listed target of a
+        move.
+        """
         move = self.moves.get(copyset.copyset_id)
         if move is None or not move.listed:
             return copyset.replicas
@@ -370,7 +372,7 @@ class MetaState:
         return self._deletions_of_pool
 
     def map_version(self, volume: Volume) -> int:
-        """Of the volume map: rises with whatever is in it."""
+        """Returns the version of the volume map, which rises when anything in the map changes."""
         pool = self.pools[volume.pool_id]
         return max(volume.version, pool.version, self.counters.topology_version)
 

@@ -45,7 +45,7 @@ class Lapses(NamedTuple):
         return self._reading(now) - self._reading(since)
 
     def _reading(self, at: float) -> float:
-        """Of a clock that stands still during lapses."""
+        """Converts a time to the reading of a clock that stands still during lapses."""
         at = min(at, self.next_at)
         if not self.past:
             return at

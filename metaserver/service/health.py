@@ -151,7 +151,9 @@ class Heard:
         return known
 
     def unheard_leader_of(self, copyset: Copyset) -> bytes | None:
-        """Whom a follower follows though it is silent here: it reaches no metaserver."""
+        """Returns a leader that a follower reports, but that sends no heartbeats because it reaches
+        no metaserver.
+        """
         for store_id in copyset.replicas:
             report = self.report_of(store_id, copyset.copyset_id)
             if (
@@ -427,7 +429,7 @@ class Health:
         return heartbeat.process if heartbeat else None
 
     def age_ms(self, store_id: bytes) -> int:
-        """Of the last heartbeat; 0 when there was none."""
+        """Returns the age of the store's last heartbeat, or 0 if it has sent none."""
         heartbeat = self._heartbeats.get(store_id)
         return int((clock.monotonic() - heartbeat.received_at) * 1000) if heartbeat else 0
 

@@ -109,7 +109,9 @@ class Metaserver:
         return cluster
 
     def check_version(self, known: int) -> None:
-        """Of what somebody else has: the state's are raised above it. Raises InvalidError."""
+        """Checks a version that a client or a store claims to know, because the state's versions
+        are then raised above it. Raises InvalidError.
+        """
         if known > max(VERSION_MAX, self.replicator.state.counters.version):
             raise InvalidError(f"No metaserver has ever given the version {known}.")
 

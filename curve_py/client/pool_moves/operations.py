@@ -11,7 +11,7 @@ from curve_py.records.volumes import VolumeInfo, volume_info
 
 
 def begin(name: str, pool: str, *, accept_risk: bool) -> Operation[tuple[VolumeInfo, list[str]]]:
-    """Also returns sentences on how the volume's protection changes."""
+    """Begins the move, and also returns sentences on how the volume's protection changes."""
     request = MoveVolumeRequest(name=name, pool_name=pool, accept_risk=accept_risk)
     answer = yield Rpc("MoveVolume", request)
     return volume_info(answer), list(answer.move_effects)

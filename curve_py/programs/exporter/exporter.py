@@ -259,7 +259,7 @@ class Exporter:
         return {"export": self._fields(name), "fenced": await self._ended(before)}
 
     async def _ended(self, before: pb.Volume) -> list[str]:
-        """Who had the volume attached before, and has not any more."""
+        """Describes the attachments that the volume had `before`, and no longer has."""
         request = pb.GetVolumeRequest(name=before.name)
         try:
             now = await asyncio.to_thread(self._cluster.client.call, "GetVolume", request)

@@ -189,7 +189,7 @@ def _lost_writes(chunkserver: pb.Chunkserver, survey: Survey) -> Iterator[Draft]
 def contradicted_metaservers(
     nodes: Mapping[str, pb.NodeStatus | CurveError], is_leader_behind: bool = False
 ) -> Iterator[Draft]:
-    """Also for a client that no leader answers."""
+    """Needs only the nodes' own status, so a client can use it when no leader answers."""
     for address in _contradicted(nodes):
         choices = [
             if_decided(

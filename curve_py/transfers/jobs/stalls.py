@@ -23,7 +23,9 @@ _LOOK_SECONDS = 0.5
 
 
 class Watch:
-    """Of one job. A *need* is something that it may wait for, in the words of a message."""
+    """Watches one job for stalls. A *need* is something that the job may wait for, named as a
+    message would name it.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()

@@ -19,7 +19,7 @@ _Name = Annotated[str, Field(pattern=rf"^{MIRROR_ROUND_PATTERN}/[0-9a-f]{{16}}\.
 
 
 def number_of(name: str) -> int:
-    """Of a round, from its id or from the name of one of its objects."""
+    """Returns a round's number, given its id or the name of one of its objects."""
     return int(name.partition("-")[0])
 
 

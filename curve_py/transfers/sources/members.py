@@ -80,7 +80,7 @@ class File:
         return bool(has_signature or DISK_NAME.search(self.path))
 
     def may_be_disk(self) -> bool:
-        """Also if it is packed or encrypted, and so may hold one."""
+        """Whether it may be a disk. A packed or encrypted member counts, since it may hold one."""
         if self.is_disk() or wrapping_of(self.head):
             return True
         if _COMPANION_NAME.search(self.path) or _COMPANION.match(self.head):

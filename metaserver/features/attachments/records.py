@@ -44,8 +44,9 @@ class Attachment:
     holder: str
     attached_at_ms: int
     fence_seq: int  # active once the volume's fenced_seq has reached it
-    node_id: str = ""  # whose agent it is; a node has one attachment of a volume at most
-    key: str = ""  # that has attached it; empty for the cluster's secret
+    # The node whose agent has attached the volume. A node has at most one attachment of a volume.
+    node_id: str = ""
+    key: str = ""  # the key that has attached it; empty for the cluster's secret
     was_joined: bool = False  # a live migration has added a second writer beside it
     knows_exact_size: bool = False  # its client has version 0.4.0 or later
     host: str = ""  # where its client runs; empty if that is unknown
@@ -79,14 +80,14 @@ class Publication:
 
     node_id: str
     mode: AttachMode  # the most that it may attach
-    single_node: bool  # no other node may have one beside it
+    single_node: bool  # no other node may have a publication of the volume
     published_at_ms: int
 
 
 @dataclass(frozen=True, slots=True)
 class Attached:
     attachment: Attachment
-    fenced: tuple[Attachment, ...]  # whom it put out
+    fenced: tuple[Attachment, ...]  # the attachments that the new one has ended
 
 
 @dataclass(frozen=True, slots=True)

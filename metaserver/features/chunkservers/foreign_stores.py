@@ -43,7 +43,7 @@ class ForeignStores:
         self._refused_at.pop(store.data_address, None)
 
     def addresses(self) -> list[str]:
-        """Of the stores that keep trying to register."""
+        """Returns the addresses of the refused stores that keep trying to register."""
         since = clock.monotonic() - _FORGET_SECONDS
         self._refused_at = {each: at for each, at in self._refused_at.items() if at > since}
         return sorted(self._refused_at)

@@ -41,7 +41,7 @@ class Inspections:
     async def scrub(
         self, store_ids: Sequence[bytes], start: bool, bytes_per_second: int
     ) -> pb.ScrubStoresResponse:
-        """Of these stores, or of all; each is asked once. Raises NotFoundError."""
+        """Asks each of these stores once, or all stores if none is named. Raises NotFoundError."""
         state = await self._replicator.read_barrier()
         known = {
             chunkserver.store_id: chunkserver
@@ -147,7 +147,7 @@ class Inspections:
         return await self._gateway.check_volume(address, store_id, extent, copyset_id)
 
     def _whom_to_ask(self, copyset_id: int, hint: bytes | None, attempt: int) -> bytes:
-        """Who is said to lead, else each member in turn."""
+        """Returns the presumed leader, and otherwise each member in turn."""
         state = self._replicator.state
         if hint is not None and hint in state.chunkservers:
             return hint

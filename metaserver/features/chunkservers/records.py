@@ -9,7 +9,9 @@ from metaserver.domain.log_version import LOG_0_3, since
 
 
 class ChunkserverLife(StrEnum):
-    """What the operator wants of it; whether it answers is soft and not in the state."""
+    """What the operator wants of a chunkserver. Whether it answers is not in the replicated
+    state.
+    """
 
     IN_SERVICE = "in_service"
     DRAINING = "draining"  # to be emptied; nothing new goes there
@@ -39,8 +41,9 @@ class Chunkserver:
 
 @dataclass(frozen=True, slots=True)
 class Silence:
-    """For how long metaservers have heard nothing of a chunkserver, as leaders have counted it one
-    after the other. A duration: their clocks may differ.
+    """How long a chunkserver has sent no heartbeat, as successive leaders have added it up.
+
+    It is a duration and not a time, because the leaders' clocks may differ.
     """
 
     store_id: bytes

@@ -84,8 +84,10 @@ class EventTable:
         self.put(replace(event, event_id=self.last.event_id + 1 if self.last else 1), log_version)
 
     def put(self, event: Event, log_version: int = LOG_0_1) -> None:
-        """For an event that has its id. Those of one limit must come in order. While the log may
-        have readers of version 0.3.0, the oldest event gives way, as it does there.
+        """Adds an event that already has its id. The events of one limit must come in order.
+
+        While the log may have readers of version 0.3.0, a full table drops its oldest event, as
+        those readers do.
         """
         self._budgets[event.kind, event.routine].add(event, log_version >= LOG_0_4)
         is_later = self.last_turn is None or event.event_id > self.last_turn.event_id

@@ -23,9 +23,13 @@ class Agreement:
     The last two fields only stop old metaservers, and follow from the version.
     """
 
-    required: int = 0  # of every server; the stores are enabling them, or have done so
-    enabled: int = 0  # by every store that has replicas, so they may be used
-    log_version: int = 0  # the cluster's, if above that of release 0.2.0, which stops at this field
+    # Every server must support these formats. The stores are enabling them, or have done so.
+    required: int = 0
+    # Every store that has replicas has enabled these formats, so they may be used.
+    enabled: int = 0
+    # The cluster's version, if it is above that of release 0.2.0. A metaserver of that release
+    # stops when it meets this field.
+    log_version: int = 0
     release: str = ""  # set from log version 11 on, because release 0.3.0 stops at this field
     past_0_4: bool = False  # likewise from log version 12 on, for release 0.4.0
 
@@ -54,7 +58,9 @@ class Roster:
     version: int  # at least the time in ms, so that it also rises across a restore
     members: tuple[Member, ...]
     former_ids: tuple[bytes, ...] = ()  # never admitted again (R1)
-    list_digests: tuple[bytes, ...] = ()  # of all lists and of former addresses, for stale files
+    # The digests of all lists of members and of former addresses, by which stale files are
+    # recognized.
+    list_digests: tuple[bytes, ...] = ()
 
 
 class MemberView(NamedTuple):

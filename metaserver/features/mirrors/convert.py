@@ -89,7 +89,7 @@ def mirror_message(
 
 
 def newest_number(found: pb.MirrorSighting) -> int:
-    """Of the other side's rounds."""
+    """Returns the number of the other side's newest round, or 0."""
     match = re.match("[0-9]{1,12}", "".join(found.peer_rounds[-1:]))
     return int(match[0]) if match else 0
 
@@ -150,7 +150,7 @@ def _round_message(each: Round) -> pb.MirrorRound:
 
 
 def part_messages(state: MetaState, mirror: Mirror) -> Iterator[pb.MirrorPart]:
-    """Of the round that is under way."""
+    """Describes the parts of the round that is under way."""
     volumes = mirrors.members(state, mirror.name)
     for part in mirror.current.parts if mirror.current else ():
         opened = state.volumes[part.snapshot_id] if mirror.is_sending else volumes[part.key]

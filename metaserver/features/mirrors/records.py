@@ -69,8 +69,10 @@ class MirrorPlace:
     unfinished: bool = False  # it holds nothing but a part of its first round
     # Of a standby, those that it has followed last. Of a primary, the schedules that it lacks.
     settings: MemberSettings | None = None
-    wanted_name: str = ""  # that another volume had when this one was promoted
-    renamed_from: str = ""  # of a standby that a user has renamed: its name in the last round
+    # The name that it should have, but that another volume had when this one was promoted.
+    wanted_name: str = ""
+    # If a user has renamed this standby, the name that it has in the last round.
+    renamed_from: str = ""
 
 
 @since(LOG_0_4, "name", "settings")
@@ -94,7 +96,8 @@ class Round:
     final: bool = False
     full: bool = False
     parts: tuple[RoundPart, ...] = ()  # a standby has them only for its newest round
-    torn: bool = False  # of a fallback: its snapshots may show the middle of a round
+    # The snapshots of this fallback may show the middle of a round.
+    torn: bool = False
 
     @property
     def has_snapshots(self) -> bool:
@@ -113,22 +116,26 @@ class Mirror:
     name: str
     mirror_id: str  # random, and the same in both clusters
     site: str  # random
-    transfer_id: int  # it has the repository, and stays as long as the mirror
+    # This transfer names the repository, and stays as long as the mirror.
+    transfer_id: int
     role: MirrorRole
     schedule: Schedule
     pool_name: str
-    since_ms: int  # of its role
+    since_ms: int  # when it took its present role
     created_at_ms: int
-    copied_at_ms: int = 0  # of the cluster then; a later copy of the cluster must not go on
+    # The cluster's `copied_at_ms` when the mirror was created. A later copy of the cluster has
+    # another value, and must not continue the mirror.
+    copied_at_ms: int = 0
     version: int = 0
-    token: int = 0  # changes whenever the work of a worker that has the old one must not count
-    rounds: tuple[Round, ...] = ()  # that are sent or applied, oldest first
-    current: Round | None = None  # that is being sent or applied
-    skipped: tuple[Round, ...] = ()  # the primary's rounds before that one, for a standby
+    # It changes whenever the work of a worker that has the old token must no longer count.
+    token: int = 0
+    rounds: tuple[Round, ...] = ()  # the sent or applied rounds, oldest first
+    current: Round | None = None  # the round that is being sent or applied
+    skipped: tuple[Round, ...] = ()  # on a standby, the primary's rounds before `current`
     cursor: str = ""  # the worker's note of how far that round is
     synced_at_ms: int = 0  # the time of the standby's data
     is_handed_over: bool = False  # this standby has applied the other side's final round
-    halted: str = ""  # why it waits for a person
+    halted: str = ""  # why the mirror waits for an operator
     fallback: Round | None = None  # a standby's own data, until it has a round of the primary
 
     @property

@@ -36,9 +36,9 @@ class Policy:
     selector: Selector
     every_seconds: int  # with `cron`: the longest time between two runs
     keep: int
-    owner: Owner  # also of `backup`
+    owner: Owner  # the owner of the policy and of its `backup`
     runs: Runs
-    key_pool: str = ""  # of the key that has created it; it never changes
+    key_pool: str = ""  # the pool of the key that created the policy; it never changes
     cron: str = ""
     time_zone: str = "UTC"
     backup: Remote | None = None
@@ -46,7 +46,8 @@ class Policy:
     managed_by: str = ""
     revision: int = 0  # rises with each change of anything but `runs`
     paused: bool = False  # by a user; the revocation of its owner stops it too
-    ended_backup: Remote | None = None  # without `backup`: the settings with which backups return
+    # While `backup` is None, this keeps the settings that apply when backups are turned on again.
+    ended_backup: Remote | None = None
 
     @property
     def schedule_name(self) -> str:

@@ -69,8 +69,8 @@ class Pool:
     version: int
     # Stores that have not confirmed the genesis of their copysets from `previous_count` on (R1).
     unformed: tuple[bytes, ...]
-    original_count: int = 0  # of copysets, before it first grew; 0: it never grew
-    previous_count: int = 0  # before it last grew; these copysets are formed
+    original_count: int = 0  # the copyset count before it first grew; 0 if it never grew
+    previous_count: int = 0  # the count before it last grew; these copysets are formed
     growth: Growth = Growth.UNSTATED
     settings: PoolSettings = NO_SETTINGS
     locality: Locality = Locality.OFF
@@ -92,8 +92,10 @@ class Pool:
 
 @dataclass(frozen=True, slots=True)
 class VolumeIds:
-    """Kept for the next volumes of a pool: ids of its deleted ones are neighbours, and copysets
-    remember such as one range.
+    """A range of ids that is reserved for a pool's next volumes.
+
+    The ids of the pool's deleted volumes are then neighbours, which a copyset can remember as one
+    range.
     """
 
     pool_id: int

@@ -81,7 +81,7 @@ class _CopysetViews(Mapping[int, CopysetView]):
 
 
 def is_same(tables: Tables, now: Heard, before: Heard) -> bool:
-    """Of both, `assess` makes the same view."""
+    """Whether `assess` would give the same view for `now` as for `before`."""
     return (
         now.since == before.since
         and now.lagging == before.lagging
@@ -145,7 +145,9 @@ def _store_view(tables: Tables, heard: Heard, store_id: bytes) -> StoreView:
 
 
 def _returning_bytes(tables: Tables, heartbeat: Heartbeat, store_id: bytes) -> int:
-    """Of replicas that are elsewhere by now and are taken off it: nothing need move for that."""
+    """Returns the size of the store's replicas that have moved elsewhere and await removal. The
+    store regains that space without another move.
+    """
     moves = tables.moves
     return sum(
         heartbeat.replicas[copyset_id].used_bytes

@@ -289,7 +289,9 @@ class Recovery:
             await self._join(move, again=True)
 
     async def _release(self, move: Move) -> bool:
-        """Who is to leave goes, after it has handed over. True once that is committed."""
+        """Removes the leaving replica after it has handed over its leadership. Returns True once
+        the removal is committed.
+        """
         copyset = self._state.copysets[move.copyset_id]
         if self._is_kept(copyset, move.leaving):
             return False
@@ -437,7 +439,7 @@ class Recovery:
             await self._replicator.submit(CancelMove(copyset_id, move.move_id, why))
 
     def _whom_to_ask(self, copyset: Copyset) -> list[bytes]:
-        """Who is said to lead first, then all other members that are not known to be down."""
+        """Returns the members that are not known to be down, with the presumed leader first."""
         members = list(self._state.members_of(copyset))
         leader = self._health.leader_of(copyset.copyset_id)
         if leader is not None and leader[1] in members:

@@ -31,7 +31,7 @@ class PassRecord:
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """Of everything that moves. `seconds_left` is None while nothing was measured."""
+    """The progress of all moves together. `seconds_left` is None until a rate is measured."""
 
     running: int = 0
     queued: int = 0
@@ -144,7 +144,7 @@ class Journal:
         )
 
     def seconds_left(self, move: Move) -> float | None:
-        """Of one move, by its own pace so far."""
+        """Estimates the time that one move still needs, from its own rate so far."""
         began = self._began.get(move.move_id)
         if began is None:
             return None

@@ -57,7 +57,7 @@ class Move:
 
     @property
     def leaving(self) -> bytes:
-        """Who is to be out of the configuration when it ends."""
+        """The store that must be out of the copyset's configuration when the move ends."""
         return self.target if self.step is MoveStep.CANCEL else self.source
 
 
@@ -69,7 +69,8 @@ class WriteOff:
     copyset_id: int
     lossless: bool = False  # no operator has consented to a loss (R21)
     keep: bytes = b""  # the operator wants the history of this store
-    term: int = 0  # not 0: its one replica is to lead alone, in a later term than this
+    # If this is not 0, the one remaining replica must lead alone, in a later term than this.
+    term: int = 0
     abandoned: tuple[bytes, ...] = ()  # the stores of its other replicas
 
 

@@ -218,7 +218,7 @@ class WriteOffs:
             self._told.setdefault(copyset_id, set()).add(volume.data_id)
 
     async def _open(self, copyset_id: int) -> None:
-        """Whoever does not hear it lets clients in some seconds later."""
+        """Tells the survivors to admit clients. One that misses the order does so seconds later."""
         for store in self.survivors(copyset_id):
             try:
                 await self._elections.order(copyset_id, store, WriteOffStep.ADMIT)

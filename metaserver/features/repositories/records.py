@@ -18,7 +18,8 @@ class PrivateKey:
 class NamedRepository:
     name: str
     url: str
-    pool: str = ""  # it takes only this pool's volumes, and this pool's keys may use it
+    # If set, the repository takes only this pool's volumes, and this pool's keys may use it.
+    pool: str = ""
     secrets: str = field(default="", repr=False)
     recipient: str = ""
     private_keys: tuple[PrivateKey, ...] = ()  # also the earlier ones, for the earlier backups

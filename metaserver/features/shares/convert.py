@@ -56,7 +56,7 @@ def floating_address_of(text: str) -> str:
 
 
 def check_node(node_id: str, address: str) -> None:
-    """Of a share server or an agent that polls. Raises InvalidError."""
+    """Checks the id and the address in the poll of a share server or agent. Raises InvalidError."""
     if not 1 <= len(node_id) <= NODE_CHARACTERS_MAX:
         raise InvalidError(f"A node's id has 1 to {NODE_CHARACTERS_MAX} characters.")
     try:

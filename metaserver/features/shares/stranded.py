@@ -17,7 +17,7 @@ _GRACE_SECONDS_MAX = 300.0  # after this, no inherited record is left
 
 @dataclass(slots=True)
 class StrandedMounts:
-    """Of one move of one share."""
+    """Tracks the machines whose mounts could not follow one move of a share."""
 
     origin: str  # the server that the share has left
     addresses: set[str] = field(default_factory=set)

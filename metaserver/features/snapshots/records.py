@@ -17,15 +17,21 @@ class Snapshot:
     """What makes a volume record a snapshot. The record has the name VOLUME@NAME."""
 
     volume_id: int  # the volume that it was taken of, which may be deleted by now
-    serial: int  # of its cut
+    serial: int  # the serial number of the cut that took it
     attempt: int = 0  # not 0: it is pending, and only the leader that takes it sees it
     group: str = ""
     schedule: str = ""
     damaged: bool = False  # a forced reconfiguration lost a part of it
     share: Share | None = None  # the directories, if the volume is a share
-    idle_epoch: int = 0  # of a hidden one: the volume's next epoch, if no client could write then
-    nonce: int = 0  # random if a schedule backs it up; it differs in a clone of the cluster
-    token: int = 0  # of the mirror that takes it, while it is pending
+    # A hidden snapshot notes its volume's next epoch here, if no client could write at the cut.
+    # While the volume still has that next epoch, it has not changed, and clones can reuse the
+    # snapshot.
+    idle_epoch: int = 0
+    # A snapshot that a schedule backs up gets a random number, which differs in a copy of the
+    # cluster.
+    nonce: int = 0
+    # While the snapshot is pending, this is the token of the mirror that takes it.
+    token: int = 0
 
 
 @since(LOG_0_5, "ended_backup")
@@ -42,7 +48,8 @@ class Schedule:
     backed_up_at_ms: int = 0
     backed_up_id: int = 0  # this snapshot stays, so that the next backup is incremental
     # Only if a policy has given it:
-    revision: int = 0  # of the policy, as these fields reflect it; 0: it skips the present run
+    # The policy's revision that these fields reflect. With 0, the schedule skips the present run.
+    revision: int = 0
     run: int = 0  # the serial of the last run that it has done, in place of `next_at_ms`
     verified_at_ms: int = 0  # when the last backup that passed was begun
     verify_failure: str = ""

@@ -48,9 +48,13 @@ class Remote:
     recipient: str = ""  # the public key for which backups are encrypted
     keep: int = 0  # of a schedule's backups; 0: as many as it keeps snapshots
     owner: Owner | None = None  # of a backup; none is recorded before version 10 of the log
-    repository: str = ""  # its name, which `url` then repeats; `secrets` has at most a data key
+    # The name of the repository, if it has one. `url` then repeats the name, and `secrets` holds at
+    # most a data key.
+    repository: str = ""
     fixed_key: bool = False  # of a mirror: it does not follow the repository's key
-    found_key: str = ""  # that a name had for this URL at the order; it outlasts that name
+    # The key that a named repository had for this URL when the transfer was ordered. It stays when
+    # that name is deleted.
+    found_key: str = ""
 
     @property
     def place(self) -> str:
@@ -125,8 +129,9 @@ class Transfer:
     name: str
     remote: Remote
     started_at_ms: int
-    volume_id: int = 0  # that is loaded, or whose snapshot is backed up; it may be deleted by now
-    snapshot_id: int = 0  # that it reads
+    # The volume that is loaded, or whose snapshot is backed up. It may be deleted by now.
+    volume_id: int = 0
+    snapshot_id: int = 0  # the snapshot that it reads
     base_id: int = 0  # of a load: the hidden volume that it writes
     content: Content | None = None
     schedule: str = ""
@@ -135,7 +140,7 @@ class Transfer:
     state: TransferState = TransferState.ACTIVE
     progress: Progress = NO_PROGRESS
     ended_at_ms: int = 0
-    verify: bool = False  # of a policy's backup
+    verify: bool = False  # a policy's backup is to be verified
     move: PoolMove | None = None
     data_bytes: int = 0  # of a load: what its source has without zeros; 0: not known
 

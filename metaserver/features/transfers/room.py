@@ -28,7 +28,7 @@ class Fill(NamedTuple):
 
 
 def _reports(state: MetaState, health: Health, pool: Pool) -> dict[bytes, StoreUsage]:
-    """Of each store that is up. One that is down takes no writes."""
+    """Returns the usage of the pool's stores that are up. A store that is down takes no writes."""
     stores = {store for copyset in state.copysets_of(pool) for store in copyset.replicas}
     live = health.live()
     up = (store for store in stores if live.state_of(store) is StoreState.UP)
@@ -61,7 +61,7 @@ def fill_of(state: MetaState, health: Health, pool_id: int) -> Fill:
 
 
 def room_bytes(state: MetaState, health: Health, pool: Pool) -> int | None:
-    """Of the fullest store, which all of the next writes may reach."""
+    """Returns the free space of the fullest store, because all of the next writes may go there."""
     return min(_rooms(state, health, pool).values(), default=None)
 
 
@@ -141,8 +141,10 @@ class Room:
 def choose_to_end(
     stuck: Sequence[Claim], due_keys: Collection[int], free_bytes: int
 ) -> tuple[list[int], int | None]:
-    """Of one pool's claims without room, oldest first: the keys of those that are to end now, and
-    of the one that is spared, because it can finish with the space of the others.
+    """Chooses which of a pool's claims end now. `stuck` has those that lack space, oldest first.
+
+    Returns their keys, and the key of a claim that is spared because it can finish with the space
+    of the others.
     """
     releasable_bytes = sum(claim.release_bytes for claim in stuck)
     for claim in stuck:

@@ -57,7 +57,7 @@ class Turns:
         return volume_ids
 
     def missing(self, pool_id: int, volume_id: int, copyset_ids: Iterable[int]) -> set[int]:
-        """Of these copysets of its pool, those that have not confirmed."""
+        """Returns those of these copysets that have not confirmed the volume's deletion."""
         bits = self._waiting.get(pool_id, {}).get(volume_id, -1)
         return {copyset_id for copyset_id in copyset_ids if bits >> (copyset_id & 0xFFFFFFFF) & 1}
 

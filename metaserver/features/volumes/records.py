@@ -56,7 +56,8 @@ class Branch:
 
     serial: int
     snapshot_id: int
-    snapshot_bytes: int  # the copysets that this size reaches have the snapshot
+    # The snapshot exists in the copysets that a volume of this size reaches.
+    snapshot_bytes: int
     size_bytes: int  # the copysets that this size reaches get the branch
     confirmed: bool = False
     lost: bool = False  # some copyset did not have the snapshot
@@ -96,11 +97,13 @@ class Origin:
 
     kind: OriginKind
     source: str  # the name that a clone's source had, or the URL of a repository or an image
-    pool_id: int  # the keys of other pools learn only `kind`; 0: so do the keys of every pool
+    # Keys that are limited to another pool learn only `kind`. With 0, that holds for the keys of
+    # every pool.
+    pool_id: int
     source_id: int = 0  # of a clone
     version: str = ""  # as in Content
     format: str = ""  # of an image, as in Content
-    repository: str = ""  # the name by which a restore has called it
+    repository: str = ""  # the name under which a restore has used the repository
 
 
 @since(LOG_0_7, "origin", "trash_name", "lost_at_ms")
@@ -117,17 +120,20 @@ class Volume:
     version: int
     next_epoch: int
     fence: Fence
-    fence_seq: int  # of `fence`: raised with each change of it
+    fence_seq: int  # the sequence number of `fence`, which rises with each change of it
     fenced_seq: int  # every copyset that it reaches has applied the fence of this number
     attachments: tuple[Attachment, ...]  # by epoch
     labels: tuple[tuple[str, str], ...] = ()  # sorted; what its maker wants remembered with it
     content: VolumeContent = VolumeContent.UNKNOWN
     publications: tuple[Publication, ...] = ()  # sorted by node
-    region_chunks: int = 1  # neighbours that share a copyset (curve_py/rules/placement.py)
-    copyset_count: int = 0  # it uses the first so many of its pool; 0: the pool's original count
+    # So many neighbouring chunks share a copyset (curve_py/rules/placement.py).
+    region_chunks: int = 1
+    # The volume uses the first so many copysets of its pool. 0 means the pool's original count.
+    copyset_count: int = 0
     snapshot: Snapshot | None = None
     hidden: bool = False  # the metaserver created it for itself
-    copy_of: int = 0  # of a hidden one: the snapshot that it is a copy of
+    # If this is a hidden copy of a snapshot, the id of that snapshot.
+    copy_of: int = 0
     branch: Branch | None = None
     source_id: int = 0  # the snapshot or volume that it was cloned from, until it is flattened
     source_name: str = ""
@@ -140,10 +146,11 @@ class Volume:
     former: FormerPlace | None = None
     uncovered: tuple[str, ...] = ()  # the policies that select it, but cannot give it a schedule
     last_backup: LastBackup | None = None  # since version 11 of the log
-    moves: int = 0  # the number in its data id; records that share layers have the same
+    # The number of the move in its data id. Records that share layers have the same number.
+    moves: int = 0
     moves_tried: int = 0  # the number of its own last move, which may have been cancelled
     origin: Origin | None = None
-    trash_name: str = ""  # that it had when it last came out of the trash
+    trash_name: str = ""  # the name that it had when it last came out of the trash
     lost_at_ms: int = 0  # read it through `loss_mark`
 
     @property
@@ -253,13 +260,14 @@ class Deleted:
 
 
 def ending(volume_name: str, attachment_id: int) -> str:
-    """What ends an attachment, whoever has it."""
+    """Returns the command that ends an attachment of any client."""
     return command_text("`curve volume detach {} --attachment {}`", volume_name, attachment_id)
 
 
 def freeing(volume: Volume, attachment: Attachment | None = None) -> str:
-    """How whoever has it gives it up, without I/O errors in a file system that is mounted; a
-    sentence without its end. Without an attachment: of its first publication.
+    """Tells how the volume's user can release it without I/O errors in a mounted file system.
+
+    The sentence lacks its full stop. Without an attachment, it is about the first publication.
     """
     node_id = attachment.node_id if attachment else volume.publications[0].node_id
     if attachment is None or volume.publication(node_id):
@@ -293,7 +301,9 @@ def freeing(volume: Volume, attachment: Attachment | None = None) -> str:
 
 
 def unpublishing(volume_name: str, node_id: str = "") -> str:
-    """What takes a volume away from a node that Kubernetes has forgotten, or from all."""
+    """Returns the command that takes a volume from a node that Kubernetes has forgotten, or from
+    all nodes.
+    """
     if not node_id:
         return command_text("`curve volume unpublish {}`", volume_name)
     return command_text("`curve volume unpublish {} --node {}`", volume_name, node_id)

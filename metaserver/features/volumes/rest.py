@@ -155,7 +155,9 @@ async def _with_health(cluster: Cluster, ids: Sequence[int], wanted: Health) -> 
 
 
 async def _used_bytes(cluster: Cluster, state: MetaState, pool: str) -> Counter[int]:
-    """Of each volume with its snapshots. A volume that moves counts only in its present pool."""
+    """Returns the space that each volume uses with its snapshots. A volume that moves counts only
+    in its present pool.
+    """
     pools = [each for each in visible_pools(state) if pool in ("", each.name)]
     spaces = await asyncio.gather(*(cluster.run(pool_space(each.name, None)) for each in pools))
     used: Counter[int] = Counter()

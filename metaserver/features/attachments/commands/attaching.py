@@ -413,8 +413,8 @@ def _displaced(volume: Volume, node_id: str, mode: AttachMode) -> tuple[Publicat
 
 
 def _content_after_attach(volume: Volume, command: AttachVolume) -> VolumeContent:
-    """Nobody knows what a writer writes, but for one that says it itself: whoever has it published
-    marks the content before the volume is used.
+    """A new volume's content becomes unknown when a writer attaches it. A published volume is the
+    exception, because its user marks the content before it writes.
     """
     untouched = volume.content is not VolumeContent.NEW or volume.is_standby
     is_published = command.published or (command.gateway and volume.publications)

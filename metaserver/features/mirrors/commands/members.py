@@ -89,7 +89,9 @@ def spare_name(state: MetaState, name: str, word: str, reserved: Collection[str]
 
 
 def rename(state: MetaState, volume_id: int, name: str) -> Volume:
-    """Of a barred member, to a free name. A deleted volume may have left snapshots under it."""
+    """Gives a barred member a free name. A deleted volume may have left snapshots under that name,
+    so the member's snapshots that would collide with them are set aside.
+    """
     for snapshot_id in sorted(state.snapshots.find(By.VOLUME_ID, volume_id)):
         snapshot = state.volumes[snapshot_id]
         if state.find_volume(f"{name}@{snapshot.name.partition('@')[2]}", 0):
@@ -106,7 +108,7 @@ def fence_worker(state: MetaState, volumes: Iterable[Volume]) -> None:
 
 
 def roll_back(state: MetaState, mirror: Mirror, to: Round, spared: Collection[str] = ()) -> None:
-    """Of the barred members that are in this round, except for those with the `spared` keys.
+    """Rolls the barred members of this round back to it, except those with the `spared` keys.
 
     It raises PostponedError before it changes anything.
     """

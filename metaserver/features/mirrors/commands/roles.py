@@ -454,7 +454,7 @@ def _take_out(state: MetaState, mirror: Mirror, named: tuple[NamedVolume, ...]) 
 
 
 def drop(state: MetaState, mirror: Mirror, at_ms: int) -> None:
-    """Of a mirror that is ending."""
+    """Removes a mirror that is ending, and leaves its remaining snapshots to the users."""
     remove_spent(state, mirror.name)
     mirrors.leave_to_users(state, state.snapshots.find(By.MIRROR_SNAPSHOT, mirror.name))
     for volume_id in sorted(state.snapshots.find(By.FORMER_MIRROR, mirror.name)):

@@ -285,9 +285,11 @@ class Board:
         return [store for store in stores if store.domains[level] not in closed]
 
     def candidates(self, copyset_id: int, source: bytes, percent_max: float) -> list[Store]:
-        """Who could get the replica of `source`, or a further one: usable, no member, in a domain
-        of its own, nothing left of an earlier one, has room, was not given up as a target of this
-        copyset lately.
+        """Returns the stores that could take the replica of `source`, or an additional replica.
+
+        Such a store is usable, has enough space, and is in a failure domain of its own. It is no
+        member, keeps nothing of an earlier replica, and was not lately given up as a target of this
+        copyset.
         """
         size = self.size_of(copyset_id)
         no_more = {*self.members[copyset_id], *self._barred.get(copyset_id, ())}
@@ -306,8 +308,10 @@ class Board:
     def best_target(
         self, copyset_id: int, source: bytes, candidates: Iterable[Store], full_percent: float
     ) -> Store | None:
-        """Who is not doubted first, then the widest spread, then who is not full by it (a full one
-        would have to give something away again), then the least load.
+        """Chooses among the candidates by these preferences, in order.
+
+        The store is not doubted. It spreads the replicas most widely. The replica does not make it
+        full, for then it would have to give another one away. It has the least load.
         """
         size = self.size_of(copyset_id)
         rest = [self.stores[store_id] for store_id in self._rest(copyset_id, source)]

@@ -56,7 +56,7 @@ def _add_one(draft: Draft, copyset_id: int) -> None:
 
 
 def drop_replicas(draft: Draft) -> None:
-    """Of whole copysets. Lost and drained replicas have gone first (repair.py)."""
+    """Drops surplus replicas of whole copysets. Lost and drained ones go first (repair.py)."""
     for copyset_id in _off_count(draft, -1):
         if draft.board.is_whole(copyset_id):
             source = _most_dispensable(draft, copyset_id)

@@ -76,7 +76,7 @@ def replace_lost(draft: Draft) -> None:
 
 
 def _first_to_replace(draft: Draft, copyset_id: int) -> Store:
-    """Of several lost replicas, one that must wait does not hold up the others."""
+    """Chooses among the lost replicas, so that one that must wait does not hold up the others."""
     board, unformed = draft.board, draft.tables.unformed_for(copyset_id)
     lost = board.lost_members(copyset_id)
 

@@ -240,7 +240,7 @@ class CopysetReconciler:
             )
 
     def _likely_voters(self, pool: Pool, copyset_id: int, old: Copyset | None) -> Sequence[bytes]:
-        """Of a copyset without a leader."""
+        """Guesses the voters of a copyset that has no leader."""
         stores, holders = self._survey.stores, self._survey.holders.get(copyset_id, {})
         before = old.replicas if old else ()
         if 2 * len(stores.keys() & before & {*pool.unformed_for(copyset_id)}) >= pool.replica_count:

@@ -46,7 +46,9 @@ class Layout:
 
 
 def possible_counts(pool: Pool, restored_at_ms: int) -> list[int]:
-    """Of the pool's copysets, rising. A pool of the backup never had fewer than at its creation."""
+    """Returns the copyset counts that the pool may have had, in rising order. A pool that the
+    backup knows never had fewer copysets than at its creation.
+    """
     least = 1 if pool.created_at_ms == restored_at_ms else pool.original_count or pool.copyset_count
     return [1 << bit for bit in range(pool.copyset_count.bit_length()) if 1 << bit >= least]
 

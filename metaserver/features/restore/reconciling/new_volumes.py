@@ -230,7 +230,9 @@ class NewVolumes:
         return next((self._known[i] for i in ids if i in self._known), None)
 
     def _unfinished_branch(self, chain: Sequence[SeenLayer]) -> Branch | None:
-        """Of a clone that has reached only some copysets, so that no client has attached it."""
+        """Returns the branch of a clone that has reached only some copysets. No client can have
+        attached such a clone.
+        """
         head, parent = chain[:2]
         traces = self._survey.traces(head.name_id)
         snapshot = self._state.volumes.get(parent.name_id)

@@ -76,7 +76,9 @@ def create_share(state: MetaState, command: CreateShare) -> Volume:
 
 
 def reinstate(state: MetaState, share: Share) -> None:
-    """Of a share without users. It gets another port if its own is taken. Raises RefusedError."""
+    """Puts back a share that has no users, on another port if its own is taken. Raises
+    RefusedError.
+    """
     _check_address_free(state, share.floating_address)
     if not share.port or any(other.port == share.port for other in state.shares.values()):
         share = replace(share, port=free_port(state))

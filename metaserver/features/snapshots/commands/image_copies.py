@@ -69,7 +69,9 @@ def copies_max(state: MetaState, snapshot: Volume) -> int:
 
 
 def is_needed(state: MetaState, copy: Volume) -> bool:
-    """Of a finished copy. An unused one goes once another placement is at most half full."""
+    """Whether a finished copy must stay. An unused copy goes once another placement is at most half
+    full.
+    """
     original = state.volumes.get(copy.copy_of)
     if original is None or original.moves != copy.moves or _is_spoiled(copy):
         return False
