@@ -21,19 +21,12 @@ _MKFS_OPTIONS = ("-q", "-F", "-b", "4096", "-m", "0", "-E", "nodiscard,lazy_itab
 
 
 @contextlib.contextmanager
-def mounted_ext4(device: str, parent: Path, *options: str) -> Iterator[Path]:
-    """Formats the device with further `options` for mkfs, and mounts it. Raises CurveError."""
-    output_of(["mkfs.ext4", *_MKFS_OPTIONS, *options, device])
-    with mounted(device, "ext4", parent) as point:
-        yield point
-
-
-@contextlib.contextmanager
-def mounted(device: str, kind: str, parent: Path) -> Iterator[Path]:
-    """Mounts the device on a new directory in `parent`. Raises CurveError."""
-    point = Path(tempfile.mkdtemp(prefix=f"{kind}-", dir=parent))
+def mounted_ext4(device: str, parent: Path) -> Iterator[Path]:
+    """Formats the device, and mounts it on a new directory in `parent`. Raises CurveError."""
+    output_of(["mkfs.ext4", *_MKFS_OPTIONS, device])
+    point = Path(tempfile.mkdtemp(prefix="ext4-", dir=parent))
     try:
-        output_of(["mount", "-t", kind, device, str(point)])
+        output_of(["mount", "-t", "ext4", device, str(point)])
         yield point
     finally:
         if point.is_mount():

@@ -13,11 +13,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from curve_py.bench import fio
-from curve_py.bench.bad_link import Network
 from curve_py.bench.budget import Recorder
 from curve_py.bench.file_system import filled_file, mounted_ext4
 from curve_py.bench.floor import Floor
 from curve_py.bench.host import Usage, Watch, thread_cpu_seconds
+from curve_py.bench.network import Network
 from curve_py.bench.report import Result, Sample, summarise
 from curve_py.bench.space import share, volume_counts
 from curve_py.bench.suites import (

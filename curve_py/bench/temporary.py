@@ -91,11 +91,6 @@ def readdress(local: LocalCluster, host_of: Callable[[str], str]) -> None:
         file.write_text(text)
 
 
-def place_apart(local: LocalCluster) -> None:
-    """Makes all connections count as leaving the host, because they come from 127.0.0.1."""
-    readdress(local, lambda _: "127.0.0.2")
-
-
 @contextlib.contextmanager
 def temporary_cluster(
     observer: Observer,

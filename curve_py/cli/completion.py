@@ -57,7 +57,6 @@ EXCEPTIONS = {
     "metaserver add address": "",
     "host move addresses": "",
     "chunkserver maintenance switch": "",
-    "bench backups --to": "",
 }
 # The scripts quote nothing, and the name of a host may have any character.
 _PLAIN_WORD = re.compile(r"[\w.@:/%+-]+")

@@ -197,26 +197,9 @@ def test_a_suite_and_its_floor_run_across_a_network(tmp_path: Path) -> None:
     assert result["median"]["iops"] > 0 < result["beside"]["floor"][0]["measures"]["iops"]
 
 
-@pytest.mark.parametrize(
-    ("words", "reason"),
-    [
-        (["run", "scenario:idle", "--round-trip", "1ms"], "Leave out scenarios"),
-        (["rebuild", "--round-trip", "1"], "at most 50ms"),
-        (["locality", "read", "--round-trip", "1"], "at most 50ms"),
-    ],
-)
-def test_a_round_trip_is_checked(tmp_path: Path, words: list[str], reason: str) -> None:
-    assert reason in RunningCluster(tmp_path).run("bench", *words, json=False).stderr
-
-
-@pytest.mark.long
-@pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root")
-def test_locality_saves_bytes_between_zones(tmp_path: Path) -> None:
-    words = ("bench", "locality", "traffic", "--runs", "1", "--seconds", "1", "--check")
-    [figure] = RunningCluster(tmp_path).curve(*words)["figures"]
-    # Each write reaches two followers. Without locality, two of three requests also have to travel.
-    replicated, far = 0.3 * 2 * 4096, 2 / 3 * 4096
-    assert 0.9 * replicated < figure["measured"] < 0.9 * (replicated + far) < figure["baseline"]
+def test_a_scenario_takes_no_round_trip(tmp_path: Path) -> None:
+    words = ("bench", "run", "scenario:idle", "--round-trip", "1ms")
+    assert "Leave out scenarios" in RunningCluster(tmp_path).run(*words, json=False).stderr
 
 
 # Below nohup, which these tests may run under, nobody is ended by SIGHUP.
@@ -285,39 +268,6 @@ def test_a_signal_does_not_leave_a_chunkserver_stopped(cluster: RunningCluster) 
     assert volumes_left(cluster) == []
 
 
-@pytest.mark.long
-def test_snapshots_are_measured(tmp_path: Path) -> None:
-    options = ("--runs=1", "--seconds=1", "--volume-size=8MiB", "--through=nbd")
-    figures = RunningCluster(tmp_path).curve("bench", "snapshots", *options)["figures"]
-    assert [figure["name"] for figure in figures] == ["pause", "clone", "writes", "reads"]
-    assert all(figure["measured"] > 0 < figure["baseline"] for figure in figures)
-
-
-@needs_fio
-@pytest.mark.long
-@pytest.mark.usefixtures("programs")
-def test_a_full_store_is_measured(tmp_path: Path) -> None:
-    options = ("--volume-size=20GiB", "--writes=5000")
-    figures = RunningCluster(tmp_path).curve("bench", "terabytes", *options)["figures"]
-    values = {figure["name"]: figure["value"] for figure in figures}
-    assert values["iops"] > 0 < values["ratio"]
-    assert 0 < values["map_sectors"] < 0.15
-    assert values["discarded_share"] > 0.9
-
-
-@pytest.mark.long
-def test_backups_are_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    from harness.minio_server import PROGRAM
-
-    monkeypatch.setenv("PATH", str(PROGRAM.parent), prepend=os.pathsep)
-    options = ("--runs=1", "--small-size=8MiB", "--large-size=16MiB")
-    figures = RunningCluster(tmp_path).curve("bench", "backups", *options)["figures"]
-    values = {figure["name"]: figure["value"] for figure in figures}
-    assert len(values) == 6
-    assert all(value > 0 for value in values.values())
-    assert 1 < values["incremental"] < 2
-
-
 @needs_fio
 def test_the_floor_ends_as_a_whole(tmp_path: Path) -> None:
     command = [str(FLOOR), "--dir", str(tmp_path), "--op", "writers", "--depth", "3"]
@@ -343,21 +293,6 @@ def test_plain_fio_reads_every_suite(tmp_path: Path) -> None:
             check=False,
         )
         assert done.returncode == 0, f"{suite.name}: {done.stderr}"
-
-
-@pytest.mark.long
-def test_limits_are_measured(tmp_path: Path) -> None:
-    options = ("--runs=1", "--seconds=1", "--through=nbd")
-    figures = RunningCluster(tmp_path).curve("bench", "qos", *options)["figures"]
-    assert [each["name"] for each in figures] == [
-        "iops",
-        "bandwidth",
-        "cost",
-        "noisy",
-        "limited",
-        "yield",
-    ]
-    assert all(each["measured"] > 0 < each["baseline"] for each in figures)
 
 
 def test_a_metaserver_is_measured_on_a_built_state() -> None:

@@ -123,14 +123,6 @@ def test_the_next_agent_resets_what_a_crash_has_left(node, volume, tmp_path):
         assert is_reset(device)
 
 
-@pytest.mark.long
-def test_the_benchmark_has_its_figures(cluster):
-    done = cluster.run("bench", "device-settings", "--runs=1", "--data=32MiB")
-    figures = {each["name"]: each for each in json.loads(done.stdout)["figures"]}
-    assert {"cat_large", "mmap", "etcd", "append_fast_commit", "append_xfs"} <= figures.keys()
-    assert 3 < figures["commit_bytes"]["value"] < 5.3
-
-
 def test_a_read_only_sysfs_is_reported_and_the_device_works(cluster, node, volume):
     node.stop()
     node.start(["unshare", "-m", "sh", "-ec", 'mount -o remount,bind,ro /sys; exec "$@"', "sh"])

@@ -8,7 +8,6 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from bench.counts.large_cluster import LargeCluster
 from harness.administration import DATA, content, fill
 from harness.cluster import RunningCluster
 from harness.wait import eventually, eventually_async
@@ -20,6 +19,8 @@ from metaserver.domain.layer_ports import LayerItem, LayerStep
 from metaserver.domain.ports import UnreachableError
 from metaserver.domain.reach import home_copyset_id
 from metaserver.domain.state_file import restore
+
+from bench.counts.large_cluster import LargeCluster
 
 
 @pytest.fixture

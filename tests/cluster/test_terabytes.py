@@ -1,5 +1,6 @@
 """A real chunkserver with a fully mapped TiB on a sparse device. The tests count bytes and
-requests; `curve bench terabytes` measures the times. They share one store, and run in this order.
+requests; `tools/bench/measure terabytes` measures the times. They share one store, and run in this
+order.
 """
 
 from __future__ import annotations
@@ -14,7 +15,6 @@ import pytest
 from harness.programs import forking
 from harness.wait import eventually
 
-from curve_py.bench.sparse_store import VOLUME, sparse_store
 from curve_py.cli.output import Output
 from curve_py.local.processes import console_script
 from curve_py.rules.store_memory import (
@@ -22,6 +22,8 @@ from curve_py.rules.store_memory import (
     CHECKSUM_BYTES_PER_DATA_TIB,
     MAP_BYTES_PER_DATA_TIB,
 )
+
+from bench.features.sparse_store import VOLUME, sparse_store
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="loop devices need root")
 

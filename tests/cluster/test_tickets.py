@@ -219,11 +219,3 @@ def test_data_that_leaves_the_host_is_encrypted_unless_tls_is_off(tmp_path):
     assert not any(seen["name"] for seen in (by_default, plain, encrypted))
     assert plain["copies"] > 2.9 < within_host["copies"]
     assert by_default["copies"] == encrypted["copies"] == 0
-
-
-@pytest.mark.long
-def test_the_cost_of_tls_is_measured(tmp_path):
-    options = ("--runs=1", "--seconds=1", "--through=nbd")
-    figures = RunningCluster(tmp_path).curve("bench", "tls", *options)["figures"]
-    assert [each["name"] for each in figures] == ["writes", "reads", "large_writes", "large_reads"]
-    assert all(each["measured"] > 0 < each["baseline"] for each in figures)

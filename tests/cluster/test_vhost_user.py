@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import json
 import os
 import shlex
 import shutil
@@ -21,8 +20,6 @@ from xml.etree import ElementTree
 import pytest
 from harness.clients import qemu_io
 from harness.clients.qemu_io import connected, end_exporter, refusal, started_as_unit
-from harness.cluster import RunningCluster
-from harness.paths import BUILD
 from harness.wait import eventually
 
 from curve_py.errors import ConflictError, CurveError, FencedError
@@ -284,14 +281,3 @@ def test_a_snapshot_is_read_only_and_restarts_with_its_own_key(
     exports.remove("vm@s")
     client.snapshots().delete("vm@s")
     client.keys().revoke("host", forget=True)
-
-
-@pytest.mark.long
-def test_the_benchmark_compares_it_with_nbd(tmp_path):
-    words = ("bench", "vhost-user", "--runs", "1", "--seconds", "1")
-    prefix = ("env", f"CURVE_QEMU_IMG={BUILD}/qemu/qemu-img")
-    done = RunningCluster(tmp_path).run(*words, prefix=prefix)
-    assert done.returncode == 0, done.stderr
-    figures = {each["name"]: each for each in json.loads(done.stdout)["figures"]}
-    for name in ("reads_to_nbd", "writes_to_nbd"):
-        assert min(figures[name]["measured"], figures[name]["baseline"]) > 0

@@ -9,12 +9,13 @@ import sys
 import time
 
 from curve_py.bench import fio
-from curve_py.bench.bad_link import delayed_network
 from curve_py.bench.ending import ended_in_order
-from curve_py.bench.locality.zones import HOME, MIB, RARE_SAMPLE_SECONDS, ZONE_COUNT, three_zones
+from curve_py.bench.network import delayed_network
 from curve_py.bench.suites import IoPath, Job
 from curve_py.bench.systems import CurveSystem
 from curve_py.cli.output import Output
+
+from bench.features.locality.zones import HOME, MIB, RARE_SAMPLE_SECONDS, ZONE_COUNT, three_zones
 
 VOLUME_BYTES = 8 * MIB
 OPTIONS = {"rw": "randwrite", "bsrange": "4k-128k", "iodepth": "8", "verify": "pattern"}

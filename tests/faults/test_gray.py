@@ -1,15 +1,13 @@
-"""Links and disks that half work, with real processes (curve_py/bench/gray.py)."""
+"""Links and disks that half work, with real processes (tools/bench/features/gray.py)."""
 
 from __future__ import annotations
 
-import json
 import os
-import subprocess
 
 import pytest
-from harness.faults import script
+from harness.programs.feature_benchmark import benchmark_report
 
-from curve_py.bench.gray import FAULTS
+from bench.features.gray import FAULTS
 
 
 @pytest.mark.long
@@ -17,10 +15,8 @@ from curve_py.bench.gray import FAULTS
 def test_leadership_leaves_and_returns_and_health_tells():
     if os.geteuid() != 0 or not os.path.exists("/dev/net/tun"):
         pytest.skip("a private network needs root and /dev/net/tun")
-    command = [script("curve"), "bench", "gray", "--runs", "1", "--json"]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-    runs = {each["name"]: each["runs"][0] for each in json.loads(done.stdout)["scenarios"]}
+    report = benchmark_report("gray", "--runs=1", seconds=840)
+    runs = {each["name"]: each["runs"][0] for each in report["scenarios"]}
     assert list(runs) == [fault.name for fault in FAULTS]
     for name, run in runs.items():
         assert run["led_at_end"] == 0, (name, {**run, "series": "..."})

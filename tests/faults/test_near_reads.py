@@ -19,6 +19,7 @@ import pytest
 from harness.cluster import RunningCluster
 from harness.faults import BOUND_SECONDS, MIB
 from harness.image_server import ImageServer, write_raw
+from harness.paths import ROOT
 from harness.wait import eventually
 
 from curve_py.access.files import write_file
@@ -403,5 +404,6 @@ def test_fio_verifies_its_data_in_a_zone_of_the_delayed_network(path):
     if path == "engine" and not os.path.exists(BUILT_ENGINE):
         pytest.skip("the fio engine is not built (tools/test --only native builds it)")
     command = [sys.executable, Path(__file__).with_name("near_fio.py"), path]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    variables = os.environ | {"PYTHONPATH": str(ROOT / "tools")}  # for the zones of the benchmark
+    done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -15,9 +15,10 @@ import pytest
 from harness.paths import ROOT
 from harness.releases import PREVIOUS
 
-from curve_py.bench.sparse_store import VOLUME, sparse_store
 from curve_py.bench.temporary import configure
 from curve_py.cli.output import Output
+
+from bench.features.sparse_store import VOLUME, sparse_store
 
 SECTOR, GIB = 4096, 1024**3
 VOLUME_BYTES = 128 * GIB

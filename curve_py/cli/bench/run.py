@@ -18,12 +18,12 @@ import typer
 
 from curve_py.base.types import log_bytes
 from curve_py.bench import scenarios
-from curve_py.bench.bad_link import delayed_network
 from curve_py.bench.ending import ended_in_order
 from curve_py.bench.floor import Floor
 from curve_py.bench.host import describe
 from curve_py.bench.html import write_html
 from curve_py.bench.measure import Bench, Settings, without_runs
+from curve_py.bench.network import delayed_network
 from curve_py.bench.paths import choose_path, find_program
 from curve_py.bench.release import check_release, release_cluster
 from curve_py.bench.report import (
@@ -66,13 +66,21 @@ from curve_py.bench.temporary import (
     sparse_device,
     temporary_cluster,
 )
-from curve_py.cli.bench.figures import RoundTripOption
 from curve_py.cli.options import seconds_option
 from curve_py.cli.output import Output
 from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
 from curve_py.local.cluster import LocalCluster
 from curve_py.parsing.sizes import parse_size
+
+RoundTripOption = Annotated[
+    float | None,
+    seconds_option(
+        "--round-trip",
+        meaning="Give each chunkserver a host in a private network with this round trip, like 1ms. "
+        "It needs root.",
+    ),
+]
 
 
 @ended_in_order()

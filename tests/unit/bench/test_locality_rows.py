@@ -2,11 +2,12 @@
 
 import pytest
 
-from curve_py.bench.locality.rows import measure
-from curve_py.bench.locality.runs import Runs
-from curve_py.bench.locality.traffic import WEIGHTS, client_zones
 from curve_py.bench.suites import IoPath
 from curve_py.errors import InvalidError
+
+from bench.features.locality.rows import measure
+from bench.features.locality.runs import Runs
+from bench.features.locality.traffic import WEIGHTS, client_zones
 
 RUNS = Runs(3, 1, IoPath.NBD)
 

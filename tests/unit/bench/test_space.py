@@ -11,12 +11,14 @@ from typing import Any
 import pytest
 
 from chunkserver.settings import ChunkserverSettings
-from curve_py.bench import backups, fio, scenarios
+from curve_py.bench import fio, scenarios
 from curve_py.bench.measure import Bench, Settings
 from curve_py.bench.space import disk_bytes, store_bytes
 from curve_py.bench.suites import load_suite, parse_suite, suite_directory
 from curve_py.cli.main import main
 from metaserver.features.transfers.room import LOAD_FILL_PERCENT_MAX
+
+from bench.features import backups
 
 GIB = 1024**3
 SUITES = sorted(path.stem for path in suite_directory().glob("*.fio"))

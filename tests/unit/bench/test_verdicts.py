@@ -1,13 +1,14 @@
-"""The benchmarks print given measurements with the released JSON fields, and check their limits."""
+"""tools/bench/measure prints given measurements with their JSON fields, and checks the limits."""
 
 import json
 
 import pytest
+from harness.programs.feature_benchmark import run_benchmark
 from typer.testing import CliRunner
 
-from curve_py.bench import backups, mirror, snapshots, terabytes
-from curve_py.bench.verdict import Target
-from curve_py.cli.tree import app
+from bench.features import backups, mirror, snapshots, terabytes
+from bench.features.main import app
+from bench.features.targets import Target
 
 JUDGED = "name title unit value must goal kept reached"
 COMPARED = "name title unit measured baseline kept runs baseline_runs"
@@ -44,14 +45,15 @@ MISSES = {
 def test_a_missed_limit_is_printed_and_fails_only_the_check(command, monkeypatch):
     measured, fields, row = MISSES[command]
     name, *options = command.split()
-    package = "bench" if name in ("backups", "mirror") else "cli.bench"
-    monkeypatch.setattr(f"curve_py.{package}.{name}.measure", lambda *_: measured)
-    monkeypatch.setattr(f"curve_py.cli.bench.{name}.choose_path", str, raising=False)  # runs fio
-    table = CliRunner().invoke(app, ["bench", name, *options], catch_exceptions=False)
+    package = "features" if name in ("backups", "mirror") else "features.commands"
+    monkeypatch.setattr(f"bench.{package}.{name}.measure", lambda *_: measured)
+    # Choosing a path would run fio.
+    monkeypatch.setattr(f"bench.features.commands.{name}.choose_path", str, raising=False)
+    table = CliRunner().invoke(app, [name, *options], catch_exceptions=False)
     assert table.exit_code == 0, table.stderr
     assert row in " ".join(table.stdout.split())
     assert not {"MUST", "GOAL"} & set(table.stdout.upper().split())
-    checked = CliRunner().invoke(app, ["bench", name, *options, "--check", "--json"])
+    checked = CliRunner().invoke(app, [name, *options, "--check", "--json"])
     assert checked.exit_code == 1
     assert json.loads(checked.stdout)["figures"][0].keys() == set(fields.split())
 
@@ -59,3 +61,25 @@ def test_a_missed_limit_is_printed_and_fails_only_the_check(command, monkeypatch
 @pytest.mark.parametrize(("rate", "kept"), [(949, False), (950, True), (1050, True), (1051, False)])
 def test_a_rate_may_deviate_to_either_side(rate, kept):
     assert ACCURACY.compare("IOPS", [rate], 1000).verdict.kept is kept
+
+
+@pytest.mark.parametrize(
+    ("target", "pair", "verdict"),
+    [
+        (snapshots.PAUSE, (60, 10), (50, True, None)),
+        (snapshots.PAUSE, (5, 10), (0, True, None)),
+        (snapshots.CLONE, (5500, 5400), (5500, False, None)),
+        (snapshots.WRITES, (20, 100), (0.2, False, None)),
+        (snapshots.READS, (96, 100), (0.96, True, None)),
+    ],
+)
+def test_verdicts_of_the_snapshot_benchmark(target, pair, verdict):
+    figure = snapshots.figure(target, [pair]).fields
+    assert (figure["value"], figure["kept"], figure["reached"]) == verdict
+
+
+def test_a_refusal_is_a_sentence_and_the_exit_code_1():
+    done = run_benchmark("rebuild", "--round-trip", "1", "--json")
+    assert done.returncode == 1
+    assert "at most 50ms" in json.loads(done.stdout)["error"]["remedy"]
+    assert "Traceback" not in done.stderr

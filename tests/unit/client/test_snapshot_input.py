@@ -9,7 +9,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from curve_py.bench import snapshots as bench
 from curve_py.cli.output import Output
 from curve_py.client.snapshots import diff as snapshot_diff
 from curve_py.client.snapshots.operations import SnapshotPages, split_name
@@ -89,18 +88,3 @@ def test_a_long_list_is_one_json_object(capsys, count):
         listing.finish({"name": "]}"})
     items = [{"number": number} for number in range(count)]
     assert json.loads(capsys.readouterr().out) == {"name": "]}", "items": items}
-
-
-@pytest.mark.parametrize(
-    ("target", "pair", "verdict"),
-    [
-        (bench.PAUSE, (60, 10), (50, True, None)),
-        (bench.PAUSE, (5, 10), (0, True, None)),
-        (bench.CLONE, (5500, 5400), (5500, False, None)),
-        (bench.WRITES, (20, 100), (0.2, False, None)),
-        (bench.READS, (96, 100), (0.96, True, None)),
-    ],
-)
-def test_verdicts_of_the_benchmark(target, pair, verdict):
-    figure = bench.figure(target, [pair]).fields
-    assert (figure["value"], figure["kept"], figure["reached"]) == verdict

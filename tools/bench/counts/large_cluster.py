@@ -21,13 +21,13 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from bench.counts.large_state import SNAPSHOTS, state_lines
-
 from curve_py._native.checksum import crc32c
 from curve_py.client import Cluster
 from curve_py.local.cluster import ClusterDirectory, LocalCluster  # 0.3.0 has both here too
 from curve_py.local.processes import clean_environment
 from metaserver.domain.state_file import restore
+
+from bench.counts.large_state import SNAPSHOTS, state_lines
 
 STEP_SECONDS = 900.0
 _POINTER = struct.Struct("<IIQQQI")  # the head of the file `snapshot`
