@@ -15,70 +15,49 @@ import re
 import sys
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from enum import Enum
 from functools import partial
 from typing import Any, NoReturn
 
 WAIT_SECONDS = 1.5
 
-# A kind is that of ListNames, or one of these.
-_READABLE, _NEW_SNAPSHOT = "volume or snapshot", "new snapshot"
-# The first argument of a verb names an object of its noun, unless the verb creates it.
-_NOUNS = {"volume", "snapshot", "trash", "share", "pool", "mirror", "policy", "repository", "task"}
-_NOUNS |= {"key", "host", "chunkserver", "metaserver", "feature"}
-_ANYWHERE = {
-    "volume": "volume",
-    "volumes": "volume",
-    "snapshot": "snapshot",
-    "chunkservers": "chunkserver",
-    "--volume": "volume",
-    "--base": "snapshot",
-    "--pool": "pool",
-    "--policy": "policy",
-    "--gateway": "gateway",
-    "--node": "node",
-    "--host": "host",
-    "--store": "chunkserver",
-    "--key": "key",
-    "--replace-metaserver": "metaserver",
-    **dict.fromkeys(("--to", "--from", "--backup-to"), "repository"),
-}
-EXCEPTIONS = {
-    **{f"volume {v} name": _READABLE for v in ("show", "attach", "detach", "export", "unexport")},
-    **{f"gateway {v} volume": "export" for v in ("allow", "disallow", "move", "unexport", "show")},
-    "volume clone source": _READABLE,
-    "snapshot create names": _NEW_SNAPSHOT,
-    "gateway remove names": "gateway",
-    "host remove name": "node",
-    "metaserver recover --keep": "metaserver",
-    "copyset recover --keep": "chunkserver",
-    "volume import name": "",
-    "mirror follow name": "",
-    "metaserver add address": "",
-    "host move addresses": "",
-    "chunkserver maintenance switch": "",
-}
+
+class Completes(Enum):
+    """Marks a parameter that names an existing object. A value is a kind of the RPC ListNames."""
+
+    VOLUME = "volume"
+    SNAPSHOT = "snapshot"
+    TRASH = "trash"
+    SHARE = "share"
+    EXPORT = "export"
+    POOL = "pool"
+    MIRROR = "mirror"
+    POLICY = "policy"
+    REPOSITORY = "repository"
+    TASK = "task"
+    KEY = "key"
+    HOST = "host"
+    NODE = "node"
+    GATEWAY = "gateway"
+    CHUNKSERVER = "chunkserver"
+    METASERVER = "metaserver"
+    FEATURE = "feature"
+    # These two are derived from the names of volumes and snapshots.
+    VOLUME_OR_SNAPSHOT = "volume or snapshot"
+    NEW_SNAPSHOT = "new snapshot"
+
+
 # The scripts quote nothing, and the name of a host may have any character.
 _PLAIN_WORD = re.compile(r"[\w.@:/%+-]+")
 _BASH_BREAKS = re.compile(r"[@:=]+")
 
 
-def kinds_of(noun: str, command: Any) -> dict[Any, str]:
-    """The kind of name that each parameter of the verb takes; empty if it takes none."""
-    kinds: dict[Any, str] = {}
-    for parameter in command.params:
-        is_argument = parameter.param_type_name == "argument"
-        word = parameter.name if is_argument else parameter.opts[0]
-        is_object = is_argument and not kinds and noun in _NOUNS and command.name != "create"
-        usual = _ANYWHERE.get(word, noun if is_object else "")
-        kinds[parameter] = EXCEPTIONS.get(f"{noun} {command.name} {word}", usual)
-    return kinds
-
-
-def add_to(noun: str, command: Any) -> None:
-    for parameter, kind in kinds_of(noun, command).items():
-        if kind:
-            parameter._custom_shell_complete = partial(_names, kind)
+def add_to(parameters: Sequence[Any], kinds: Mapping[str, Completes]) -> None:
+    """Gives Typer's parameters their completers. `kinds` is keyed by a parameter's name."""
+    for parameter in parameters:
+        if parameter.name in kinds:
+            parameter._custom_shell_complete = partial(_names, kinds[parameter.name])
 
 
 def answer_shell(instruction: str, run_typer: Callable[[], object]) -> NoReturn:
@@ -114,18 +93,18 @@ def _join_bash_words() -> str:
     return re.sub(r"^--[\w-]+=", "", kept)
 
 
-def _names(kind: str, context: Any, _parameter: Any, prefix: str) -> list[str]:
-    if kind == _NEW_SNAPSHOT:
-        names = [f"{name}@" for name in _ask(context.params, "volume", prefix)]
+def _names(kind: Completes, context: Any, _parameter: Any, prefix: str) -> list[str]:
+    if kind is Completes.NEW_SNAPSHOT:
+        names = [f"{name}@" for name in _ask(context.params, Completes.VOLUME, prefix)]
         # After a single choice, the shell would end the word.
         return [*names, f"{names[0]}{datetime.date.today()}"] if len(names) == 1 else names
-    if kind == _READABLE:
-        kind = "snapshot" if "@" in prefix else "volume"
-    is_path = kind == "repository" and "/" in prefix
+    if kind is Completes.VOLUME_OR_SNAPSHOT:
+        kind = Completes.SNAPSHOT if "@" in prefix else Completes.VOLUME
+    is_path = kind is Completes.REPOSITORY and "/" in prefix
     return [] if is_path else _ask(context.params, kind, prefix)
 
 
-def _ask(given: Mapping[str, Any], kind: str, prefix: str) -> list[str]:
+def _ask(given: Mapping[str, Any], kind: Completes, prefix: str) -> list[str]:
     """Asks all metaservers at once, so that a dead one costs no time."""
     from curve_py.client.discovery.resolve import resolve  # too slow for a --help
     from curve_py.errors import CurveError, NotLeaderError
@@ -137,7 +116,7 @@ def _ask(given: Mapping[str, Any], kind: str, prefix: str) -> list[str]:
 
     def ask(address: str, is_hint: bool = False) -> None:
         try:
-            request = ListNamesRequest(kind=kind, prefix=prefix)
+            request = ListNamesRequest(kind=kind.value, prefix=prefix)
             answers.put(list(client.ask(address, "ListNames", request, WAIT_SECONDS).names))
         except CurveError as error:
             leader = error.leader_address if isinstance(error, NotLeaderError) else ""

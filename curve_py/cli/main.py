@@ -14,7 +14,7 @@ import sys
 from curve_py.base.launch import load
 
 _WRONG_COMMAND_LINE = 2
-_HEALTH_ERROR = 2
+_HEALTH_ERROR = 2  # not declared by the verb, because it also holds if loading the verb fails
 
 
 def main(arguments: list[str] | None = None) -> int:

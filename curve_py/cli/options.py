@@ -3,23 +3,34 @@
 from __future__ import annotations
 
 import math
+from enum import Enum, auto
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
+from curve_py.cli.completion import Completes
+from curve_py.cli.idle_options import Idle
+from curve_py.cli.typed_values import ReadAs
 from curve_py.errors import InvalidError
 from curve_py.parsing.durations import SECONDS_MAX, format_duration, parse_seconds
 
 _DIR_HELP = "Directory of the cluster; by default $CURVE_DIR or ~/.local/state/curve/cluster."
 
-DirOption = Annotated[
+
+class Reaches(Enum):
+    """Marks the parameter `dir` of a verb that also takes --metaservers and --secret."""
+
+    RUNNING_CLUSTER = auto()  # the verb is refused if this machine knows that it is stopped
+    ANY_CLUSTER = auto()
+
+
+# For a verb that works only with a directory of this machine.
+LocalDirOption = Annotated[
     Path | None, typer.Option("--dir", metavar="D", help=_DIR_HELP, show_default=False)
 ]
-# Of verbs that are there for a cluster that is stopped, too.
-AnyDirOption = Annotated[
-    Path | None, typer.Option("--dir", metavar="D", help=_DIR_HELP, show_default=False)
-]
+DirOption = Annotated[LocalDirOption, Reaches.RUNNING_CLUSTER]
+AnyDirOption = Annotated[LocalDirOption, Reaches.ANY_CLUSTER]
 JsonOption = Annotated[
     bool, typer.Option("--json", help="Print one JSON object (docs/reference/cli.md).")
 ]
@@ -31,6 +42,11 @@ IfNeededOption = Annotated[
 SharedOption = Annotated[
     bool, typer.Option("--shared", help="Attach beside other shared attachments.")
 ]
+SHARED_SNAPSHOT = Idle(
+    "shared",
+    when=lambda values: "@" in values["name"],
+    why="on a snapshot, which is always read-only",
+)
 StealOption = Annotated[
     bool, typer.Option("--steal", help="Fence the volume's present user and take the volume over.")
 ]
@@ -57,12 +73,14 @@ AcceptRiskOption = Annotated[
 ]
 ReadOnlyOption = Annotated[bool, typer.Option("--read-only", help="Attach for reading only.")]
 StripeUnitOption = Annotated[
-    str, typer.Option(metavar="S", help="Size of each stripe, like 64KiB.")
+    str, typer.Option(metavar="S", help="Size of each stripe, like 64KiB."), ReadAs.SIZE
 ]
 StripeCountOption = Annotated[
     int, typer.Option(help="Number of copysets (and leaders) that share each 16 GiB.")
 ]
-PoolOption = Annotated[str, typer.Option(help="Default: your key's pool, or `default`.")]
+PoolOption = Annotated[
+    str, typer.Option(help="Default: your key's pool, or `default`."), Completes.POOL
+]
 MetaserversOption = Annotated[
     list[str] | None,
     typer.Option(
@@ -81,6 +99,11 @@ SecretOption = Annotated[
         show_default=False,
     ),
 ]
+
+
+def giving_up(what: str) -> str:
+    """The question of --lost."""
+    return f"Give up the data of {what} for good?"
 
 
 def check_one_of(**given: object) -> None:

@@ -1,71 +1,56 @@
 """The option --if-needed, with which a verb that creates or deletes can be run twice.
 
-verb.py gives the option to VERBS, and each of them prints `changed` in its JSON. Invariants: only
-the answer "not found" about the thing itself counts as gone, and only for a well-formed name; a
-create succeeds only if it can show that the thing is the same, and alters nothing but its
-credentials; an option that was left out demands nothing. tests/unit/cli/test_repeat.py lists what
-becomes of each option.
+A verb gets the option from `@verb(repeatable=True)`, and prints `changed` in its JSON.
+
+Invariants: only the answer "not found" about the thing itself counts as gone, and only for a
+well-formed name; a create succeeds only if it can show that the thing is the same, and alters
+nothing but its credentials; an option that was left out demands nothing.
+tests/unit/cli/test_repeat.py lists what becomes of each option.
 """
 
 from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import Callable, Iterator, Mapping, Set
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from contextvars import ContextVar
+from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from curve_py.cli.output import Output
 from curve_py.errors import ExistsError, InvalidError, NotFoundError
 from curve_py.parsing.lists import split_list
 
-VERBS = frozenset(
-    f"{noun} {verb}"
-    for noun, verbs in {
-        "backup": ("create", "delete", "restore", "keygen"),
-        "gateway": ("export", "unexport", "remove"),
-        "key": ("create", "revoke"),
-        "metadata": ("schedule", "unschedule"),
-        "mirror": ("enable", "follow", "disable"),
-        "policy": ("create", "delete"),
-        "pool": ("create", "delete"),
-        "repository": ("create", "delete"),
-        "share": ("create", "delete", "unpublish"),
-        "snapshot": ("create", "delete", "schedule", "unschedule"),
-        "trash": ("restore", "purge"),
-        "volume": (
-            *("create", "clone", "import", "delete", "detach"),
-            *("export", "unexport", "publish", "unpublish"),
-        ),
-    }.items()
-    for verb in verbs
-)
 
-_NAME = "[A-Za-z0-9][A-Za-z0-9._-]{0,127}"
-_SNAPSHOT = f"{_NAME}@{_NAME}"
-_EITHER = f"{_NAME}(@{_NAME})?"
-_NODE = r"[^\s,;]+"
-# Of the verbs that delete: by parameter, the form of a name that can exist.
-NAMES = {
-    "backup delete": {"names": _SNAPSHOT},
-    "gateway remove": {"names": _NAME},
-    "gateway unexport": {"volume": _EITHER},
-    "key revoke": {"names": "[A-Za-z0-9][A-Za-z0-9._:@/%+-]{0,319}"},  # a join token has "+"
-    "mirror disable": {"names": _NAME, "volumes": _NAME},
-    "policy delete": {"names": _NAME},
-    "pool delete": {"names": _NAME},
-    "repository delete": {"names": _NAME},
-    "share delete": {"names": _NAME},
-    "share unpublish": {"name": _NAME, "node": _NODE},
-    "snapshot delete": {"names": _SNAPSHOT},
-    "snapshot unschedule": {"volume": _NAME, "names": f"(policy:)?{_NAME}"},
-    "trash purge": {"names": _NAME, "pool": _NAME},
-    "volume delete": {"names": _EITHER},
-    "volume detach": {"name": _EITHER},
-    "volume unexport": {"name": _EITHER},
-    "volume unpublish": {"name": _EITHER, "node": _NODE},
-}
-_SPLITTING = {("snapshot delete", "names"), ("snapshot unschedule", "names")}
+@dataclass(frozen=True)
+class NameForm:
+    """Marks a parameter of a verb that deletes: the form of a name that can exist."""
+
+    pattern: str
+    hint: str = ""  # a sentence for the remedy
+    is_list: bool = False  # the verb splits one argument into several names
+
+    def check(self, value: str | Sequence[str]) -> None:
+        """Nothing has a name like "a,b", but that does not show that a and b are gone.
+
+        Raises InvalidError.
+        """
+        names = [value] if isinstance(value, str) else value
+        if self.is_list:
+            names = split_list(names) or names
+        for name in names:
+            if not re.fullmatch(self.pattern, name):
+                remedy = "Correct it, and give each name as an argument of its own."
+                raise InvalidError(
+                    f"{name!r:.140} is not a valid name, so nothing shows that it is gone.",
+                    f"{remedy} {self.hint}".strip(),
+                )
+
+
+NAME = NameForm("[A-Za-z0-9][A-Za-z0-9._-]{0,127}")
+SNAPSHOT = NameForm(f"{NAME.pattern}@{NAME.pattern}", "A snapshot or a backup is VOLUME@NAME.")
+VOLUME_OR_SNAPSHOT = NameForm(f"{NAME.pattern}(@{NAME.pattern})?")
+NODE = NameForm(r"[^\s,;]+")
 
 # By the name of a trait: what it is, and what the command asks for. None asks for nothing.
 Traits = Mapping[str, tuple[object, object]]
@@ -83,25 +68,6 @@ def command_line(given: Set[str]) -> Iterator[None]:
         yield
     finally:
         _GIVEN.reset(token)
-
-
-def check_names(verb: str, given_values: Mapping[str, Any]) -> None:
-    """Nothing has a name like "a,b", but that does not show that a and b are gone.
-
-    Raises InvalidError.
-    """
-    for parameter, form in NAMES.get(verb, {}).items():
-        value = given_values.get(parameter, ())
-        names = [value] if isinstance(value, str) else value
-        if (verb, parameter) in _SPLITTING:
-            names = split_list(names) or names
-        for name in names:
-            if not re.fullmatch(form, name):
-                example = " A snapshot or a backup is VOLUME@NAME." if form == _SNAPSHOT else ""
-                raise InvalidError(
-                    f"{name!r:.140} is not a valid name, so nothing shows that it is gone.",
-                    f"Correct it, and give each name as an argument of its own.{example}",
-                )
 
 
 def if_needed() -> bool:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from curve_py.base.types import REPAIR_LABEL
+from curve_py.cli.completion import Completes
 from curve_py.client import Cluster
 from curve_py.client.core.calls import run
 
@@ -15,7 +16,9 @@ if TYPE_CHECKING:
     from curve_py.records.pools import PoolInfo
     from curve_py.rules.selection import Selection
 
-PoolFilter = Annotated[str, typer.Option("--pool", help="List only those of this pool.")]
+PoolFilter = Annotated[
+    str, typer.Option("--pool", help="List only those of this pool."), Completes.POOL
+]
 LabelFilter = Annotated[
     list[str] | None,
     typer.Option(

@@ -14,7 +14,6 @@ import typer
 import typer.core
 
 from curve_py.base.launch import load
-from curve_py.cli import completion
 from curve_py.cli.output import PROGRAM, Output
 
 
@@ -22,8 +21,6 @@ class _Group(typer.core.TyperGroup):
     """Its verbs, by name: where `run` is, below curve_py.cli."""
 
     verbs: ClassVar[dict[str, str]] = {}
-    # Those that work with what is in a directory of this machine, and nowhere else.
-    local: ClassVar[frozenset[str]] = frozenset()
     # The commands under each heading of the help.
     sections: ClassVar[dict[str, list[str]]] = {}
 
@@ -72,9 +69,7 @@ class _Group(typer.core.TyperGroup):
             return
         command_of = load("curve_py.cli.verb").command_of
         run = load(f"curve_py.cli.{self.verbs[name]}").run
-        noun = "" if self.name == PROGRAM else self.name or ""
-        self.commands[name] = command_of(noun, name, run, is_local=name in self.local)
-        completion.add_to(self.name or "", self.commands[name])
+        self.commands[name] = command_of(name, run)
 
 
 def _docstring_of_run(verb: str) -> str:
@@ -88,10 +83,8 @@ def _docstring_of_run(verb: str) -> str:
     return inspect.cleandoc(run.co_consts[0])
 
 
-def _group(
-    about: str, verbs: dict[str, str], *, local: bool = False, hidden: bool = False
-) -> typer.Typer:
-    kind = type("_Verbs", (_Group,), {"verbs": verbs, "local": frozenset(verbs if local else ())})
+def _group(about: str, verbs: dict[str, str], *, hidden: bool = False) -> typer.Typer:
+    kind = type("_Verbs", (_Group,), {"verbs": verbs})
     return typer.Typer(cls=kind, help=about, no_args_is_help=True, hidden=hidden)
 
 
@@ -112,7 +105,6 @@ class _Root(_Group):
         "dashboard": "cluster.dashboard",
         "diagnostics": "cluster.diagnostics",
     }
-    local: ClassVar[frozenset[str]] = frozenset({"up", "down"})
     sections: ClassVar[dict[str, list[str]]] = {
         "Storing data": [
             "volume",
@@ -419,7 +411,6 @@ _GROUPS = {
     "store": _group(
         "Inspect the files of a stopped chunkserver.",
         {"inspect": "store.inspect", "dump-wal": "store.dump_wal"},
-        local=True,
     ),
     "bench": _group(
         "Run benchmarks.",
@@ -428,18 +419,14 @@ _GROUPS = {
             "compare": "bench.compare",
             "failover": "bench.failover",
         },
-        local=True,
     ),
-    "node": _group(
-        "Check this machine's support for block devices.", {"doctor": "node.doctor"}, local=True
-    ),
+    "node": _group("Check this machine's support for block devices.", {"doctor": "node.doctor"}),
     "internal": _group(
         "For programs of this project.",
         {
             "map-feed": "internal.map_feed",
             "host-services": "internal.host_services",
         },
-        local=True,
         hidden=True,
     ),
 }

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+from enum import Enum, auto
 
 from curve_py.base.types import SECTOR_BYTES
 from curve_py.errors import InvalidError
@@ -14,41 +15,47 @@ from curve_py.parsing.durations import duration_words, parse_duration
 from curve_py.parsing.sizes import format_size, parse_rate, parse_size
 from curve_py.rules.cron import cron_meaning
 
-# By the name of a verb's parameter.
-SIZES = frozenset({"size", "store_size", "volume_size", "stripe_unit", "quota"})
-RATES = frozenset({"rate", "bandwidth", "read_bandwidth", "write_bandwidth"})
-_LONG_DURATIONS = frozenset({"trash_time", "valid_for", "verify_every"})  # "3m" may mean months
-DURATIONS = _LONG_DURATIONS | {"every", "since", "duration", "timeout", "within"}
+
+class ReadAs(Enum):
+    """Marks a parameter that `run` gets as text: the kind of value that the text stands for."""
+
+    SIZE = auto()
+    RATE = auto()
+    DURATION = auto()
+    LONG_DURATION = auto()  # so long that a user may mean months by "3m"
+    CRON = auto()
+    TIME_ZONE = auto()
+
 
 _DECIMAL = re.compile(r"[0-9.\s]([kmgtp]b|(kilo|mega|giga|tera)bytes?)", re.IGNORECASE)
 _BITS = re.compile(r"bit|bps")
 
 
-def reading_of(parameter: str, text: str) -> str:
+def reading_of(kind: ReadAs, text: str) -> str:
     """Empty if the text has one meaning, or none: the verb then refuses it."""
     with contextlib.suppress(InvalidError):
-        if meaning := _meaning(parameter, text.strip()):
+        if meaning := _meaning(kind, text.strip()):
             return f"{text.strip()} is read as {meaning}."
     return ""
 
 
-def _meaning(parameter: str, text: str) -> str:
-    if parameter == "time_zone" and (zone := re.fullmatch(r"(?i)etc/gmt([+-])([1-9][0-9]?)", text)):
+def _meaning(kind: ReadAs, text: str) -> str:
+    if kind is ReadAs.TIME_ZONE and (zone := re.fullmatch(r"(?i)etc/gmt([+-])([1-9][0-9]?)", text)):
         return f"UTC{'-' if zone[1] == '+' else '+'}{zone[2]}; these names have the opposite sign"
-    if parameter == "cron":
+    if kind is ReadAs.CRON:
         return cron_meaning(text)
-    if parameter in DURATIONS:
+    if kind in (ReadAs.DURATION, ReadAs.LONG_DURATION):
         words = duration_words(parse_duration(text))
-        if parameter in _LONG_DURATIONS and re.search(r"[0-9\s]m$", text):
+        if kind is ReadAs.LONG_DURATION and re.search(r"[0-9\s]m$", text):
             return f"{words}; write mo for months"
         return words if re.search(r"mo|y(ea)?r|[0-9\s]y", text.lower()) else ""
-    if parameter in RATES:
+    if kind is ReadAs.RATE:
         rate = parse_rate(text)
         words = f"{rate:,} bytes per second ({format_size(rate)}/s)"
         if _BITS.search(text):
             return words
         return words if _DECIMAL.search(text) or (text.isdigit() and 0 < rate < 2**20) else ""
-    if parameter in SIZES:
+    if kind is ReadAs.SIZE:
         size_bytes = parse_size(text)
         if _DECIMAL.search(text) or (text.isdigit() and SECTOR_BYTES < size_bytes < 2**20):
             return f"{size_bytes:,} bytes ({format_size(size_bytes)})"

@@ -8,15 +8,20 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.backup.options import order_lines
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
 
 
 def run(
-    volume: Annotated[str, typer.Argument(help="Adopt the backups of this volume.")] = "",
+    volume: Annotated[
+        str, typer.Argument(help="Adopt the backups of this volume."), Completes.VOLUME
+    ] = "",
     key: Annotated[
-        str, typer.Option("--key", metavar="NAME", help="Adopt all backups of this revoked key.")
+        str,
+        typer.Option("--key", metavar="NAME", help="Adopt all backups of this revoked key."),
+        Completes.KEY,
     ] = "",
     metadata: Annotated[
         bool, typer.Option("--metadata", help="Adopt the schedule of the metadata.")

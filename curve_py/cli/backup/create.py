@@ -17,16 +17,19 @@ from curve_py.cli.backup.options import (
     RateOption,
     ToOption,
 )
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import wait_for
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 from curve_py.errors import CurveError
 from curve_py.parsing.sizes import format_size
 
 
+@verb(repeatable=True)
 def run(
-    snapshot: BackupArgument,
+    snapshot: Annotated[BackupArgument, Completes.SNAPSHOT],
     to: ToOption,
     key_file: EncryptOption = None,
     rate: RateOption = "0",

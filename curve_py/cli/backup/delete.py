@@ -17,13 +17,14 @@ from curve_py.cli.backup.options import (
 )
 from curve_py.cli.options import AnyDirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
-from curve_py.cli.verb import NamesArgument, for_each
+from curve_py.cli.verb import NamesArgument, for_each, verb
 from curve_py.errors import NotFoundError
 from curve_py.parsing.sizes import format_size
 
 
+@verb(repeatable=True)
 def run(
-    names: NamesArgument,
+    names: Annotated[NamesArgument, repeat.SNAPSHOT],
     url: FromOption = "",
     force: Annotated[
         bool, typer.Option("--force", help="Also while it is being restored or verified.")

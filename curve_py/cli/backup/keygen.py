@@ -9,9 +9,11 @@ from curve_py.backup.keys import create_key_file, read_key
 from curve_py.cli import repeat
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.parsing.user_files import expand_home
 
 
+@verb(repeatable=True)
 def run(file: Path, json: JsonOption = False) -> None:
     """Create an age key for encrypting backups."""
     path = expand_home(file)

@@ -15,6 +15,7 @@ from curve_py.cli.backup.options import (
     located,
     repository_url,
 )
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import AnyDirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
@@ -24,7 +25,9 @@ _TERMINAL_ROWS = 1000
 
 
 def run(
-    volume: Annotated[str, typer.Argument(help="List only this volume's backups.")] = "",
+    volume: Annotated[
+        str, typer.Argument(help="List only this volume's backups."), Completes.VOLUME
+    ] = "",
     url: FromOption = "",
     limit: Annotated[
         int | None,

@@ -11,6 +11,8 @@ import typer
 
 from curve_py.backup.location import is_name
 from curve_py.backup.named import bind
+from curve_py.cli.completion import Completes
+from curve_py.cli.typed_values import ReadAs
 from curve_py.client import BackupOrders, Cluster
 from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
@@ -30,6 +32,7 @@ ToOption = Annotated[
     typer.Option(
         "--to", metavar="URL", help=f"The name of a repository, {_URL}.", show_default=False
     ),
+    Completes.REPOSITORY,
 ]
 FromOption = Annotated[
     str,
@@ -38,6 +41,7 @@ FromOption = Annotated[
         metavar="URL",
         help="The repository's name or URL; by default that of the cluster's recent backups.",
     ),
+    Completes.REPOSITORY,
 ]
 EncryptOption = Annotated[
     Path | None,
@@ -62,12 +66,13 @@ KeyOption = Annotated[
     ),
 ]
 RateOption = Annotated[
-    str, typer.Option("--rate", metavar="S", help="Rate limit, like 50MiB/s; 0: none.")
+    str, typer.Option("--rate", metavar="S", help="Rate limit, like 50MiB/s; 0: none."), ReadAs.RATE
 ]
 WaitOption = Annotated[bool, typer.Option(help="Wait until all data is loaded.")]
 LargerSizeOption = Annotated[
     str | None,
     typer.Option(metavar="S", help="At least the size of the source.", show_default=False),
+    ReadAs.SIZE,
 ]
 
 

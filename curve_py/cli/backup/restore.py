@@ -21,12 +21,14 @@ from curve_py.cli.backup.options import (
     reachable_cluster,
     repository_url,
 )
+from curve_py.cli.idle_options import Idle
 from curve_py.cli.options import AnyDirOption, JsonOption, PoolOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import labels_text
 from curve_py.cli.snapshot.fields import time_text
 from curve_py.cli.task.transfers import report_load
 from curve_py.cli.traits import volume_traits
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster, VolumeInfo
 from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
@@ -37,6 +39,22 @@ from curve_py.transfers.jobs.allocator import keep_buffers
 _DAMAGED = 3
 
 
+@verb(
+    repeatable=True,
+    refuses_increments=True,
+    idle=[
+        Idle(
+            "if_needed",
+            when=lambda values: values["file"],
+            why="with --output, because a file does not say which backup it holds",
+        ),
+        Idle(
+            "wait",
+            when=lambda values: values["file"] and not values["wait"],
+            why="with --output, because this command itself writes the file",
+        ),
+    ],
+)
 def run(
     backup: Annotated[
         str,

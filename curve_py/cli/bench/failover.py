@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 from pathlib import Path
 from typing import Annotated
 
@@ -15,6 +16,7 @@ from curve_py.bench.verdict import KEPT_WORDS
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.resolve import ENV_SECRET
 from curve_py.local.cluster import LocalCluster
 
 
@@ -39,6 +41,8 @@ def run(
 
     Never run it on a cluster that somebody needs: its chunkservers are killed.
     """
+    if not dir:  # a new cluster has a secret of its own, also for the child processes
+        os.environ.pop(ENV_SECRET, None)
     output = Output(json)
     given = contextlib.nullcontext(LocalCluster(ClusterDirectory(dir))) if dir else None
     with given or temporary_cluster(output, 3, STORE_BYTES) as local:

@@ -66,9 +66,13 @@ from curve_py.bench.temporary import (
     sparse_device,
     temporary_cluster,
 )
+from curve_py.cli.idle_options import Idle, Takes
 from curve_py.cli.options import seconds_option
 from curve_py.cli.output import Output
+from curve_py.cli.typed_values import ReadAs
+from curve_py.cli.verb import verb
 from curve_py.client.discovery.directory import ClusterDirectory
+from curve_py.client.discovery.resolve import ENV_SECRET
 from curve_py.errors import CurveError, InvalidError
 from curve_py.local.cluster import LocalCluster
 from curve_py.parsing.sizes import parse_size
@@ -83,6 +87,21 @@ RoundTripOption = Annotated[
 ]
 
 
+@verb(
+    idle=[
+        Idle(
+            "dir",
+            when=lambda values: values["system"],
+            why="with --system, which names what is measured",
+        ),
+        Idle(
+            *("dir", "system", "floor", "runs", "seconds", "volume_size", "drain", "budget"),
+            *("limit", "check", "html", "through", "only", "against", "round_trip"),
+            when=lambda values: values["list_"],
+            why="with --list, which measures nothing",
+        ),
+    ]
+)
 @ended_in_order()
 def run(
     suites: Annotated[
@@ -119,7 +138,9 @@ def run(
         seconds_option(meaning="Length of a run. By default the suite's, 5.", least=1),
     ] = None,
     volume_size: Annotated[
-        str | None, typer.Option(metavar="S", help="Size of the volume. By default the suite's.")
+        str | None,
+        typer.Option(metavar="S", help="Size of the volume. By default the suite's."),
+        ReadAs.SIZE,
     ] = None,
     drain: Annotated[
         bool,
@@ -139,6 +160,7 @@ def run(
             help="A limit instead of the suite's; the exit code is 1 when it is missed, or its "
             "figure was not measured.",
         ),
+        Takes.ONE_VALUE_PER_KEY,
     ] = None,
     check: Annotated[
         bool,
@@ -186,6 +208,8 @@ def run(
     machine meanwhile. An installed package measures with the distribution's fio. In the checkout,
     tools/bench/run builds Curve's fio engine and the floor.
     """
+    if not dir:  # a new cluster has a secret of its own, also for the child processes
+        os.environ.pop(ENV_SECRET, None)
     output = Output(json is not None and str(json) == "-")
     directory = suite_directory()
     if list_:

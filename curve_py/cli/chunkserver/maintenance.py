@@ -9,9 +9,13 @@ import typer
 
 from curve_py.cli.chunkserver.find import HELP, find_chunkserver, find_host
 from curve_py.cli.chunkserver.names import Names
+from curve_py.cli.completion import Completes
+from curve_py.cli.idle_options import Idle
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
+from curve_py.cli.typed_values import ReadAs
+from curve_py.cli.verb import verb
 from curve_py.client import ChunkserverInfo, Cluster
 from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import InvalidError
@@ -22,19 +26,33 @@ class Switch(StrEnum):
     OFF = "off"
 
 
+@verb(
+    idle=[
+        Idle(
+            "wait",
+            when=lambda values: values["switch"] == "off",
+            why="with `off`, which ends the maintenance at once",
+        )
+    ]
+)
 def run(
     switch: Annotated[
         Switch, typer.Argument(metavar="on|off", help="Begin, extend or end maintenance.")
     ],
-    chunkservers: Annotated[list[str] | None, typer.Argument(metavar="ID...", help=HELP)] = None,
+    chunkservers: Annotated[
+        list[str] | None, typer.Argument(metavar="ID...", help=HELP), Completes.CHUNKSERVER
+    ] = None,
     host: Annotated[
-        list[str] | None, typer.Option(metavar="SERVER", help="All chunkservers of this server.")
+        list[str] | None,
+        typer.Option(metavar="SERVER", help="All chunkservers of this server."),
+        Completes.HOST,
     ] = None,
     duration: Annotated[
         str | None,
         typer.Option(
             "--for", "--duration", metavar="T", help="How long it lasts, at most 24h. Default: 1h."
         ),
+        ReadAs.DURATION,
     ] = None,
     wait: Annotated[bool, typer.Option(help="Wait until the leadership has moved.")] = True,
     dir: DirOption = None,  # noqa: A002

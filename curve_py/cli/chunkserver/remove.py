@@ -10,17 +10,17 @@ import typer
 
 from curve_py.cli.chunkserver.find import HELP, find_chunkserver
 from curve_py.cli.chunkserver.names import Names
+from curve_py.cli.completion import Completes
 from curve_py.cli.copyset.losses import note_loss
-from curve_py.cli.options import DirOption, JsonOption, YesOption
+from curve_py.cli.options import DirOption, JsonOption, YesOption, giving_up
 from curve_py.cli.output import Output
-from curve_py.cli.questions import giving_up
 from curve_py.client import Cluster, Loss
 from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.local.cluster import LocalCluster
 
 
 def run(
-    chunkserver: Annotated[str, typer.Argument(metavar="ID", help=HELP)],
+    chunkserver: Annotated[str, typer.Argument(metavar="ID", help=HELP), Completes.CHUNKSERVER],
     lost: Annotated[
         bool, typer.Option("--lost", help="Its data is gone: remove it even if it holds replicas.")
     ] = False,

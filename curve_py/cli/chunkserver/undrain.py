@@ -8,6 +8,7 @@ import typer
 
 from curve_py.cli.chunkserver.find import HELP, find_chunkserver
 from curve_py.cli.chunkserver.names import Names
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
@@ -15,7 +16,7 @@ from curve_py.client.discovery.directory import ClusterDirectory
 
 
 def run(
-    chunkserver: Annotated[str, typer.Argument(metavar="ID", help=HELP)],
+    chunkserver: Annotated[str, typer.Argument(metavar="ID", help=HELP), Completes.CHUNKSERVER],
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

@@ -11,8 +11,11 @@ import typer
 from curve_py.access.credential import Credential
 from curve_py.access.key import Key
 from curve_py.access.keyring import Keyring
+from curve_py.cli.idle_options import Idle
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.typed_values import ReadAs
+from curve_py.cli.verb import verb
 from curve_py.client.core import calls
 from curve_py.client.discovery.resolve import resolve
 from curve_py.client.status.health import ask_nodes
@@ -24,9 +27,20 @@ from curve_py.service.meta_client import MetaClient
 _VALID_SECONDS_MAX = 90 * 86400
 
 
+@verb(
+    idle=[
+        Idle(
+            "address",
+            when=lambda values: values["token"] and not values["json"],
+            why="with --token, which prints no link",
+        )
+    ]
+)
 def run(
     valid_for: Annotated[
-        str, typer.Option(metavar="T", help="How long it is valid, like 30m or 7d; at most 90d.")
+        str,
+        typer.Option(metavar="T", help="How long it is valid, like 30m or 7d; at most 90d."),
+        ReadAs.LONG_DURATION,
     ] = "12h",
     address: Annotated[
         str,

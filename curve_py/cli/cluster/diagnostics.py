@@ -13,6 +13,7 @@ import typer
 
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.typed_values import ReadAs
 from curve_py.client import Cluster
 from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ExistsError, NotFoundError
@@ -26,7 +27,9 @@ def run(
         typer.Argument(help="The archive, or a directory for it. Default: the present directory."),
     ] = None,
     since: Annotated[
-        str, typer.Option(metavar="T", help="How far back events and the journal go.")
+        str,
+        typer.Option(metavar="T", help="How far back events and the journal go."),
+        ReadAs.DURATION,
     ] = "24h",
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,

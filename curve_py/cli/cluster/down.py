@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from collections.abc import Mapping
+from typing import Annotated, Any
 
 import typer
 
-from curve_py.cli.options import AnyDirOption, JsonOption
+from curve_py.cli.options import JsonOption, LocalDirOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import LocalCluster
@@ -19,12 +21,17 @@ from curve_py.local.relocation import check_may_stop
 from curve_py.local.share_server import LocalShareServer
 
 
+def _question(values: Mapping[str, Any]) -> str:
+    return "Delete the cluster with all its volumes?" if values["delete"] else ""
+
+
+@verb(question=_question)
 def run(
     delete: Annotated[
         bool,
         typer.Option("--delete", help="Also delete the cluster and all volumes, for good."),
     ] = False,
-    dir: AnyDirOption = None,  # noqa: A002
+    dir: LocalDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """Stop the cluster on this machine; its data stays."""

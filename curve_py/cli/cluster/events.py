@@ -12,6 +12,7 @@ from curve_py.base.types import EventKind
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
+from curve_py.cli.typed_values import ReadAs
 from curve_py.client import Cluster, Event
 from curve_py.parsing.durations import parse_duration
 
@@ -22,7 +23,9 @@ def run(
         EventKind | None, typer.Option(help="List only this kind.", show_default=False)
     ] = None,
     since: Annotated[
-        str, typer.Option(metavar="T", help="List only those of the last T, like 2h.")
+        str,
+        typer.Option(metavar="T", help="List only those of the last T, like 2h."),
+        ReadAs.DURATION,
     ] = "",
     limit: Annotated[int, typer.Option(min=1, help="List only the latest N.")] = 50,
     start: Annotated[

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict
 from itertools import compress
 from pathlib import Path
@@ -12,6 +12,8 @@ import typer
 
 from curve_py.access.host_keys import SERVICE_ROLES
 from curve_py.base.command_text import command_text
+from curve_py.cli.idle_options import Idle
+from curve_py.cli.typed_values import ReadAs
 from curve_py.errors import InvalidError
 from curve_py.parsing.durations import parse_duration
 
@@ -34,7 +36,9 @@ MoreDisks = Annotated[
     list[Path] | None, typer.Argument(hidden=True, metavar="PATH", readable=False)
 ]
 SizeOption = Annotated[
-    str, _option("--size", "S", "Size of a store in a directory. Default: its own file system.")
+    str,
+    _option("--size", "S", "Size of a store in a directory. Default: its own file system."),
+    ReadAs.SIZE,
 ]
 StoresPerDiskOption = Annotated[
     int | None,
@@ -62,8 +66,24 @@ LostOption = Annotated[
 ]
 DISK_HELP = "Its path, a name like chunkserver-1, or a name or id from `curve chunkserver list`."
 ValidForOption = Annotated[
-    str, typer.Option(metavar="T", help="How long the token admits hosts; at most 30d.")
+    str,
+    typer.Option(metavar="T", help="How long the token admits hosts; at most 30d."),
+    ReadAs.LONG_DURATION,
 ]
+
+
+def _names_no_disk(values: Mapping[str, Any]) -> bool:
+    token_is_path = "/" in (values.get("token") or "")
+    return not (values["disk"] or values["more_disks"] or token_is_path)
+
+
+STORE_OPTIONS_WITHOUT_DISK = Idle(
+    "size",
+    "disk_class",
+    "stores_per_disk",
+    when=_names_no_disk,
+    why="without --disk, because it describes new stores",
+)
 
 
 def all_disks(disks: Sequence[Path] | None, more: Sequence[Path] | None) -> list[Path]:

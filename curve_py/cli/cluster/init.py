@@ -14,6 +14,7 @@ from curve_py.cli.authority_options import CaCertOption, CaKeyOption, read_autho
 from curve_py.cli.cluster import host_options as shared
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 from curve_py.client.discovery.host_layout import METASERVER_PORTS, Layout
 from curve_py.client.discovery.resolve import check_no_other_key
@@ -22,6 +23,7 @@ from curve_py.parsing.durations import format_duration
 from curve_py.parsing.sizes import parse_size
 
 
+@verb(idle=[shared.STORE_OPTIONS_WITHOUT_DISK])
 def run(
     more_disks: shared.MoreDisks = None,
     disk: shared.DiskOption = None,

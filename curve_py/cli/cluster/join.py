@@ -8,14 +8,17 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.cluster import host_options as shared
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client.discovery.host_layout import Layout
 from curve_py.errors import InvalidError
 from curve_py.parsing.sizes import parse_size
 from curve_py.parsing.user_files import decode_text, expand_home
 
 
+@verb(idle=[shared.STORE_OPTIONS_WITHOUT_DISK])
 def run(
     token: Annotated[
         str | None,
@@ -46,6 +49,7 @@ def run(
         typer.Option(
             metavar="ID", help="Run a metaserver in place of this lost one.", show_default=False
         ),
+        Completes.METASERVER,
     ] = "",
     gateway: Annotated[bool, typer.Option("--gateway", help="Run an NVMe/TCP gateway.")] = False,
     share_server: Annotated[

@@ -2,17 +2,40 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import asdict
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 
 from curve_py.cli.cluster import host_options as shared
-from curve_py.cli.options import AcceptRiskOption, JsonOption
+from curve_py.cli.idle_options import Idle
+from curve_py.cli.options import AcceptRiskOption, JsonOption, giving_up
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client.discovery.host_layout import Layout
 
 
+def _question(values: Mapping[str, Any]) -> str:
+    return giving_up("this host") if values["lost"] else ""
+
+
+@verb(
+    question=_question,
+    idle=[
+        Idle(
+            "lost",
+            when=lambda values: values["gateway"] or values["share_server"] or values["worker"],
+            why="when only a service is removed, because the disks stay",
+        ),
+        Idle(
+            "lost",
+            "accept_risk",
+            when=lambda values: values["local"],
+            why="with --local, which tells no cluster",
+        ),
+    ],
+)
 def run(
     lost: shared.LostOption = False,
     accept_risk: AcceptRiskOption = False,

@@ -19,8 +19,10 @@ from rich.text import Text
 
 from curve_py.base.types import ACTIVITY_VOLUMES_MAX
 from curve_py.cli.chunkserver.names import Names
+from curve_py.cli.idle_options import Idle
 from curve_py.cli.options import DirOption, JsonOption, seconds_option
 from curve_py.cli.output import Output, printable
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster, IoRates
 from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import UnavailableError
@@ -43,6 +45,15 @@ class Sort(StrEnum):
         return -rates.read_iops - rates.write_iops
 
 
+@verb(
+    idle=[
+        Idle(
+            "interval",
+            when=lambda values: values["once"] or values["json"],
+            why="with --once or --json, which print one reading",
+        )
+    ]
+)
 def run(
     sort: Annotated[
         Sort, typer.Option(case_sensitive=False, help="The figure to sort by.")

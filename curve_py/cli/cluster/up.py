@@ -12,8 +12,9 @@ from curve_py.access.credential import Credential
 from curve_py.access.files import write_file
 from curve_py.access.steps import new_keyring
 from curve_py.base.command_text import command_text
-from curve_py.cli.options import AnyDirOption, JsonOption
+from curve_py.cli.options import JsonOption, LocalDirOption
 from curve_py.cli.output import Output
+from curve_py.cli.typed_values import ReadAs
 from curve_py.client.discovery.directory import ClusterDirectory, Description
 from curve_py.errors import ConflictError, CurveError
 from curve_py.host.doctor import check_machine
@@ -30,7 +31,7 @@ from curve_py.rules.health.wording import counted
 
 
 def run(
-    dir: AnyDirOption = None,  # noqa: A002
+    dir: LocalDirOption = None,  # noqa: A002
     chunkservers: Annotated[
         int | None, typer.Option(help="How many chunkservers; 3 in a new cluster.")
     ] = None,
@@ -44,6 +45,7 @@ def run(
             help="Size of each new chunkserver's store, like 10GiB; by default that of the others, "
             "4GiB in a new cluster.",
         ),
+        ReadAs.SIZE,
     ] = None,
     foreground: Annotated[
         bool, typer.Option("--foreground", help="Keep running; Ctrl-C stops the cluster.")

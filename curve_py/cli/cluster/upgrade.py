@@ -11,6 +11,7 @@ from curve_py.access.credential import Credential
 from curve_py.base.chart import by_place
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.typed_values import ReadAs
 from curve_py.client import Cluster
 from curve_py.client.discovery.client_settings import read_client_settings
 from curve_py.client.discovery.host_layout import Layout
@@ -25,7 +26,9 @@ from curve_py.parsing.durations import parse_duration
 
 def run(
     timeout: Annotated[
-        str, typer.Option(metavar="T", help="How long one step may wait for the cluster.")
+        str,
+        typer.Option(metavar="T", help="How long one step may wait for the cluster."),
+        ReadAs.DURATION,
     ] = "30m",
     json: JsonOption = False,
 ) -> None:

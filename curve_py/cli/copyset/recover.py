@@ -9,10 +9,13 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.chunkserver.find import find_chunkserver
+from curve_py.cli.completion import Completes
 from curve_py.cli.copyset.fields import parse_copyset
 from curve_py.cli.copyset.losses import note_loss
+from curve_py.cli.idle_options import Idle
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster, LostMajority
 from curve_py.client.discovery.directory import ClusterDirectory
 
@@ -21,6 +24,15 @@ _WAIT_SECONDS = 60.0
 _LOOK_SECONDS = 0.5
 
 
+@verb(
+    idle=[
+        Idle(
+            "keep",
+            when=lambda values: not values["accept_loss"],
+            why="without --accept-loss, because nothing is recovered then",
+        )
+    ]
+)
 def run(
     copysets: Annotated[
         list[str] | None, typer.Argument(help="As in `curve copyset list`; none: all of them.")
@@ -36,6 +48,7 @@ def run(
         typer.Option(
             metavar="ID", help="Keep the history of this chunkserver, not the longest one."
         ),
+        Completes.CHUNKSERVER,
     ] = "",
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

@@ -10,6 +10,7 @@ import typer
 from curve_py.cli.cluster import host_options as shared
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client.discovery.host_layout import Layout
 from curve_py.errors import InvalidError
 from curve_py.parsing.sizes import format_size, parse_size
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
     from curve_py.host.growing import Growth
 
 
+@verb(refuses_increments=True)
 def run(
     disk: Annotated[str, typer.Argument(help=f"{shared.DISK_HELP} Default: all.")] = "",
     size: shared.SizeOption = "",

@@ -7,9 +7,8 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.cluster import host_options as shared
-from curve_py.cli.options import AcceptRiskOption, JsonOption, YesOption
+from curve_py.cli.options import AcceptRiskOption, JsonOption, YesOption, giving_up
 from curve_py.cli.output import Output
-from curve_py.cli.questions import giving_up
 from curve_py.client.discovery.host_layout import Layout
 
 

@@ -8,13 +8,16 @@ import typer
 
 from curve_py.access.keyring import Step
 from curve_py.base.features import NEWEST_LOG
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
 
 
 def run(
-    name: Annotated[str | None, typer.Argument(help="Only wait until this feature is on.")] = None,
+    name: Annotated[
+        str | None, typer.Argument(help="Only wait until this feature is on."), Completes.FEATURE
+    ] = None,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

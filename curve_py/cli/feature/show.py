@@ -1,8 +1,10 @@
 """curve feature show NAME."""
 
 from dataclasses import asdict
+from typing import Annotated
 
 from curve_py.cli.chunkserver.names import Names
+from curve_py.cli.completion import Completes
 from curve_py.cli.feature.lines import feature_lines
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
@@ -12,7 +14,7 @@ from curve_py.client.discovery.directory import ClusterDirectory
 
 
 def run(
-    name: str,
+    name: Annotated[str, Completes.FEATURE],
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

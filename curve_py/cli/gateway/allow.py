@@ -7,7 +7,9 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.gateway.fields import (
+    TIMEOUT_WITHOUT_WAIT,
     TimeoutOption,
     VolumeArgument,
     WaitOption,
@@ -22,13 +24,15 @@ from curve_py.cli.nvme_options import (
 )
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 from curve_py.client.gateways.operations import WAIT_SECONDS
 from curve_py.errors import InvalidError
 
 
+@verb(idle=[TIMEOUT_WITHOUT_WAIT])
 def run(
-    volume: VolumeArgument,
+    volume: Annotated[VolumeArgument, Completes.EXPORT],
     hosts: Annotated[
         list[str] | None,
         typer.Argument(metavar="[NQN]...", help="The same as --allow-host.", show_default=False),

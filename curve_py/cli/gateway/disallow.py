@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.gateway.fields import (
     VolumeArgument,
     export_fields,
@@ -18,7 +19,7 @@ from curve_py.parsing.lists import split_list
 
 
 def run(
-    volume: VolumeArgument,
+    volume: Annotated[VolumeArgument, Completes.EXPORT],
     hosts: Annotated[
         list[str] | None,
         typer.Argument(metavar="[NQN]...", help="The hosts to remove.", show_default=False),

@@ -8,7 +8,9 @@ from typing import Annotated
 import typer
 
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.gateway.fields import (
+    TIMEOUT_WITHOUT_WAIT,
     GatewayOption,
     TimeoutOption,
     VolumeArgument,
@@ -24,6 +26,7 @@ from curve_py.cli.nvme_options import (
 )
 from curve_py.cli.options import DirOption, JsonOption, RawOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster, ExportInfo
 from curve_py.client.gateways.operations import WAIT_SECONDS
 from curve_py.parsing.lists import split_list
@@ -31,8 +34,9 @@ from curve_py.parsing.lists import split_list
 _REMEDY = "Change it with `curve gateway allow`, `disallow` or `move`."
 
 
+@verb(repeatable=True, idle=[TIMEOUT_WITHOUT_WAIT])
 def run(
-    volume: VolumeArgument,
+    volume: Annotated[VolumeArgument, Completes.VOLUME],
     gateway: GatewayOption = None,
     allow_host: AllowHostOption = None,
     any_host: AnyHostOption = False,

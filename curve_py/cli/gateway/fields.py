@@ -8,6 +8,8 @@ from typing import Annotated, Any
 import typer
 
 from curve_py.base.command_text import command_text
+from curve_py.cli.completion import Completes
+from curve_py.cli.idle_options import Idle
 from curve_py.cli.options import seconds_option
 from curve_py.cli.output import Output
 from curve_py.client import Cluster, ExportInfo
@@ -18,13 +20,14 @@ GatewayOption = Annotated[
     typer.Option(
         "--gateway", metavar="NAME", help="Use this gateway. May be repeated.", show_default=False
     ),
+    Completes.GATEWAY,
 ]
-# `--wait T` is the released spelling. verb.py accepts --wait without a time too.
 TimeoutOption = Annotated[
     float,
     seconds_option("--timeout", meaning="How long to wait for the gateways.", least=0),
 ]
 WaitOption = Annotated[bool, typer.Option(help="Wait for the gateways.")]
+TIMEOUT_WITHOUT_WAIT = Idle("timeout", when=lambda values: not values["wait"], why="with --no-wait")
 
 
 def export_fields(export: ExportInfo) -> dict[str, Any]:

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+from typing import Annotated
+
+from curve_py.cli.completion import Completes
 from curve_py.cli.gateway.fields import (
+    TIMEOUT_WITHOUT_WAIT,
     GatewayOption,
     TimeoutOption,
     VolumeArgument,
@@ -11,13 +15,15 @@ from curve_py.cli.gateway.fields import (
 )
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 from curve_py.client.gateways.operations import WAIT_SECONDS
 from curve_py.errors import InvalidError
 
 
+@verb(idle=[TIMEOUT_WITHOUT_WAIT])
 def run(
-    volume: VolumeArgument,
+    volume: Annotated[VolumeArgument, Completes.EXPORT],
     gateway: GatewayOption = None,
     timeout: TimeoutOption = WAIT_SECONDS,
     wait: WaitOption = True,

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from typing import Annotated
+
+from curve_py.cli.completion import Completes
 from curve_py.cli.gateway.fields import (
     VolumeArgument,
     connect_lines,
@@ -16,7 +19,7 @@ from curve_py.parsing.sizes import format_size
 
 
 def run(
-    volume: VolumeArgument,
+    volume: Annotated[VolumeArgument, Completes.EXPORT],
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

@@ -7,16 +7,19 @@ from typing import Annotated
 import typer
 
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.gateway.fields import (
     VolumeArgument,
 )
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 
 
+@verb(repeatable=True)
 def run(
-    volume: VolumeArgument,
+    volume: Annotated[VolumeArgument, Completes.EXPORT, repeat.VOLUME_OR_SNAPSHOT],
     force: Annotated[
         bool, typer.Option("--force", help="End it even while hosts are connected.")
     ] = False,

@@ -8,6 +8,7 @@ import typer
 
 from curve_py.base.command_text import command_text
 from curve_py.cli.cluster import host_options as shared
+from curve_py.cli.idle_options import Takes
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.client.discovery.host_layout import Layout
@@ -20,6 +21,7 @@ def run(
             metavar="[OLD=]NEW...",
             help="The new IP address of this host, or the old and the new one of each host.",
         ),
+        Takes.ONE_VALUE_PER_KEY,
     ],
     no_start: shared.NoStartOption = False,
     root: shared.RootOption = None,

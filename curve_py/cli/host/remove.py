@@ -10,15 +10,28 @@ import typer
 
 from curve_py.cli.chunkserver.remove import forget_removed
 from curve_py.cli.cluster.host_options import LostOption
-from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption, YesOption
+from curve_py.cli.completion import Completes
+from curve_py.cli.idle_options import Idle
+from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption, YesOption, giving_up
 from curve_py.cli.output import Output
-from curve_py.cli.questions import giving_up
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 from curve_py.client.discovery.directory import ClusterDirectory
 
 
+@verb(
+    idle=[
+        Idle(
+            "accept_loss",
+            when=lambda values: not values["lost"],
+            why="without --lost, because no store is given up then",
+        )
+    ]
+)
 def run(
-    name: Annotated[str, typer.Argument(help="The host's name, or its IP address.")],
+    name: Annotated[
+        str, typer.Argument(help="The host's name, or its IP address."), Completes.NODE
+    ],
     lost: LostOption = False,
     accept_risk: AcceptRiskOption = False,
     accept_loss: Annotated[

@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import ReadOnlyOption, SharedOption
 from curve_py.client import AttachMode, Cluster
 from curve_py.programs.exporter.map_feed import feed_maps
@@ -14,7 +15,7 @@ from curve_py.records.snapshots import is_snapshot_name
 
 
 def run(
-    volume: str,
+    volume: Annotated[str, Completes.VOLUME],
     cluster: Annotated[Path | None, typer.Option("--cluster", help="Its directory.")] = None,
     secret: Annotated[Path | None, typer.Option("--secret", help="A key or a keyring.")] = None,
     shared: SharedOption = False,

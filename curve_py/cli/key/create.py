@@ -11,8 +11,10 @@ import typer
 
 from curve_py.access.key import Role
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster, KeyInfo
 from curve_py.client.access.keys import own_key
 from curve_py.client.core.calls import run as run_operation
@@ -23,13 +25,16 @@ from curve_py.parsing.user_files import expand_home
 _REMEDY = "A key cannot be changed or written again. Revoke it, or choose another name."
 
 
+@verb(repeatable=True)
 def run(
     name: str,
     role: Annotated[Role, typer.Option(help="What the key permits.", show_default=False)],
     output: Annotated[
         Path, typer.Option(metavar="FILE", help="The new file for the key.", show_default=False)
     ],
-    pool: Annotated[str, typer.Option(metavar="P", help="Limit the key to this pool.")] = "",
+    pool: Annotated[
+        str, typer.Option(metavar="P", help="Limit the key to this pool."), Completes.POOL
+    ] = "",
     subject: Annotated[
         str,
         typer.Option(
@@ -39,6 +44,7 @@ def run(
             help="The node id or gateway name that a node, share-server or gateway key acts as; "
             "by default NAME.",
         ),
+        Completes.NODE,
     ] = "",
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,

@@ -11,16 +11,19 @@ import typer
 from curve_py.base.command_text import command_text
 from curve_py.cli import repeat
 from curve_py.cli.backup.options import order_lines
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.cli.verb import NamesArgument, for_each
+from curve_py.cli.verb import NamesArgument, for_each, verb
 from curve_py.client import Cluster, KeyInfo
 
+_KEY_NAME = repeat.NameForm("[A-Za-z0-9][A-Za-z0-9._:@/%+-]{0,319}")  # a join token has "+"
 _NAMED_MAX = 20
 
 
+@verb(repeatable=True)
 def run(
-    names: NamesArgument,
+    names: Annotated[NamesArgument, Completes.KEY, _KEY_NAME],
     forget: Annotated[
         bool,
         typer.Option("--forget", help="Also drop the name, so that its service can enrol again."),

@@ -1,7 +1,9 @@
 """curve key show NAME."""
 
 from dataclasses import asdict
+from typing import Annotated
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.showing import named, show_record
@@ -9,7 +11,7 @@ from curve_py.client import Cluster
 
 
 def run(
-    name: str,
+    name: Annotated[str, Completes.KEY],
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

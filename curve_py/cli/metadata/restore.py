@@ -12,8 +12,11 @@ import zstandard
 from curve_py.backup import metadata
 from curve_py.base.types import CHUNK_BYTES
 from curve_py.cli.backup.options import KeyOption, needless_key
+from curve_py.cli.completion import Completes
+from curve_py.cli.idle_options import Takes
 from curve_py.cli.options import AnyDirOption, JsonOption, seconds_option
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.client.discovery.resolve import resolve
 from curve_py.errors import InvalidError
@@ -26,6 +29,7 @@ from curve_py.service.meta_client import MetaClient
 _BACKUP_BYTES_MAX = 60 << 20  # compressed; it travels in one message
 
 
+@verb(refuses_increments=True)
 def run(
     url: Annotated[
         str,
@@ -35,6 +39,7 @@ def run(
             help="Take a backup from here, and not the copy on the stores.",
             show_default=False,
         ),
+        Completes.REPOSITORY,
     ] = "",
     name: Annotated[
         str, typer.Argument(help="As in `curve metadata list`; by default the newest backup.")
@@ -49,6 +54,7 @@ def run(
             metavar="ID=UNIT:COUNT",
             help="The stripes of a volume that is newer than the backup, like 17=64KiB:4.",
         ),
+        Takes.ONE_VALUE_PER_KEY,
     ] = None,
     placement: Annotated[
         list[str] | None,
@@ -56,6 +62,7 @@ def run(
             metavar="ID=NUMBER",
             help="Another of the placements that the report lists for a volume, like 17=12.",
         ),
+        Takes.ONE_VALUE_PER_KEY,
     ] = None,
     skip_unknown: Annotated[
         bool, typer.Option("--skip-unknown", help="Leave out volumes whose layout is unknown.")

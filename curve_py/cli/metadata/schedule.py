@@ -15,6 +15,8 @@ from curve_py.cli.backup.options import (
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import plan_text
+from curve_py.cli.typed_values import ReadAs
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 from curve_py.errors import InvalidError
 from curve_py.parsing.durations import format_duration
@@ -22,9 +24,10 @@ from curve_py.parsing.durations import format_duration
 _KEEP = 24
 
 
+@verb(repeatable=True, refuses_increments=True)
 def run(
     to: ToOption = "",
-    every: Annotated[str, typer.Option(metavar="T", help="Like 15m or 1h.")] = "",
+    every: Annotated[str, typer.Option(metavar="T", help="Like 15m or 1h."), ReadAs.DURATION] = "",
     keep: Annotated[
         int | None,
         typer.Option(

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 
 
+@verb(repeatable=True)
 def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

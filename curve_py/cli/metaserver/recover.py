@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.copyset.recover import UNFINISHED_EXIT
 from curve_py.cli.metaserver.fields import id_of
 from curve_py.cli.options import DirOption, JsonOption
@@ -21,6 +22,7 @@ def run(
         typer.Option(
             metavar="ID", help="Keep the history of this metaserver, not that of the majority."
         ),
+        Completes.METASERVER,
     ] = "",
     accept_loss: Annotated[
         bool, typer.Option("--accept-loss", help="Give up the changes of the other history.")

@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.metaserver.add import AddressArgument, PeerOption, admit
 from curve_py.cli.metaserver.fields import ID_HELP
 from curve_py.cli.options import DirOption, JsonOption
@@ -13,7 +14,7 @@ from curve_py.cli.output import Output
 
 
 def run(
-    metaserver: Annotated[str, typer.Argument(metavar="ID", help=ID_HELP)],
+    metaserver: Annotated[str, typer.Argument(metavar="ID", help=ID_HELP), Completes.METASERVER],
     address: AddressArgument = "",
     peer_address: PeerOption = "",
     dir: DirOption = None,  # noqa: A002

@@ -4,6 +4,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.metaserver.fields import ID_HELP, id_of, list_fields
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
@@ -14,7 +15,7 @@ from curve_py.errors import NotFoundError
 
 
 def run(
-    metaserver: Annotated[str, typer.Argument(metavar="ID", help=ID_HELP)],
+    metaserver: Annotated[str, typer.Argument(metavar="ID", help=ID_HELP), Completes.METASERVER],
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

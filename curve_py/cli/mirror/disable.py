@@ -7,18 +7,22 @@ from typing import Annotated
 import typer
 
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.cli.verb import NamesArgument, for_each
+from curve_py.cli.verb import NamesArgument, for_each, verb
 from curve_py.client import Cluster
 from curve_py.errors import NotFoundError
 
 
+@verb(repeatable=True)
 def run(
-    names: NamesArgument,
+    names: Annotated[NamesArgument, Completes.MIRROR, repeat.NAME],
     volumes: Annotated[
         list[str] | None,
         typer.Option("--volume", help="Only take this volume out; repeatable.", show_default=False),
+        Completes.VOLUME,
+        repeat.NAME,
     ] = None,
     force: Annotated[
         bool, typer.Option("--force", help="Leave the repository as it is, and do not wait for it.")

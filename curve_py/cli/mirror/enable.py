@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.mirror.fields import (
     KeyOption,
     RateOption,
@@ -15,14 +16,21 @@ from curve_py.cli.mirror.fields import (
 )
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.typed_values import ReadAs
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 from curve_py.parsing.durations import format_duration
 
 
+@verb(repeatable=True)
 def run(
-    volumes: Annotated[list[str], typer.Argument(metavar="VOLUME...", show_default=False)],
+    volumes: Annotated[
+        list[str], typer.Argument(metavar="VOLUME...", show_default=False), Completes.VOLUME
+    ],
     to: Annotated[
-        str, typer.Option(metavar="URL", help="A repository that both clusters reach.")
+        str,
+        typer.Option(metavar="URL", help="A repository that both clusters reach."),
+        Completes.REPOSITORY,
     ] = "",
     name: Annotated[
         str, typer.Option("--name", help="Name of the mirror; by default that of its one volume.")
@@ -32,6 +40,7 @@ def run(
         typer.Option(
             metavar="T", help="Interval, at least 10s; by default 1m.", show_default=False
         ),
+        ReadAs.DURATION,
     ] = None,
     key_file: KeyOption = None,
     rate: RateOption = None,

@@ -13,14 +13,18 @@ from typing import Annotated
 import typer
 
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
+from curve_py.cli.typed_values import ReadAs
 from curve_py.client import Cluster, MirrorInfo
 from curve_py.parsing.durations import format_duration
 from curve_py.proto import mirror_pb2
 from curve_py.records.mirrors import OnMirror
 
-MirrorArgument = Annotated[str, typer.Argument(metavar="NAME", show_default=False)]
+MirrorArgument = Annotated[
+    str, typer.Argument(metavar="NAME", show_default=False), Completes.MIRROR
+]
 KeyOption = Annotated[
     Path | None,
     typer.Option(
@@ -33,6 +37,7 @@ KeyOption = Annotated[
 RateOption = Annotated[
     str | None,
     typer.Option(metavar="S", help="Rate limit, like 50MiB/s; 0: none.", show_default=False),
+    ReadAs.RATE,
 ]
 
 

@@ -8,6 +8,7 @@ from typing import Annotated
 import typer
 
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.mirror.fields import (
     KeyOption,
     RateOption,
@@ -17,19 +18,23 @@ from curve_py.cli.mirror.fields import (
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.traits import places
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 from curve_py.errors import InvalidError
 
 
+@verb(repeatable=True)
 def run(
     name: Annotated[str, typer.Argument(metavar="NAME", show_default=False)] = "",
     url: Annotated[
-        str, typer.Option("--from", metavar="URL", help="The repository of the mirror.")
+        str,
+        typer.Option("--from", metavar="URL", help="The repository of the mirror."),
+        Completes.REPOSITORY,
     ] = "",
     every_mirror: Annotated[
         bool, typer.Option("--all", help="Follow every mirror that the repository has now.")
     ] = False,
-    pool: Annotated[str, typer.Option(help="Pool of the standby volumes.")] = "",
+    pool: Annotated[str, typer.Option(help="Pool of the standby volumes."), Completes.POOL] = "",
     key_file: KeyOption = None,
     rate: RateOption = None,
     replace: Annotated[

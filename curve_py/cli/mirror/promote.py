@@ -16,6 +16,7 @@ from curve_py.cli.mirror.fields import (
 )
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.typed_values import ReadAs
 from curve_py.client import Cluster
 
 
@@ -34,6 +35,7 @@ def run(
             help="With --force, apply newer rounds for at most this time first; by default 30s.",
             show_default=False,
         ),
+        ReadAs.DURATION,
     ] = None,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

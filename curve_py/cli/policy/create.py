@@ -12,13 +12,13 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.policy import fields
 from curve_py.cli.traits import places, sizes
-from curve_py.cli.verb import sharing
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster, PolicyInfo
 from curve_py.client.policies.options import PolicyOptions, request_of
 from curve_py.parsing.durations import format_duration
 
 
-@sharing(fields.settings)
+@verb(shared_options=fields.settings, repeatable=True, idle=[fields.ZONE_OF_INTERVAL])
 def run(
     ctx: typer.Context,
     name: str,

@@ -9,6 +9,9 @@ import typer
 
 from curve_py.base.types import POLICY_KEEP_DEFAULT
 from curve_py.cli.backup.options import EncryptOption
+from curve_py.cli.completion import Completes
+from curve_py.cli.idle_options import Idle
+from curve_py.cli.typed_values import ReadAs
 from curve_py.client import PolicyInfo
 from curve_py.parsing.durations import format_duration
 from curve_py.parsing.sizes import format_size
@@ -22,7 +25,9 @@ def _option(flags: str, metavar: str, text: str) -> Any:
 def settings(
     all_volumes: Annotated[bool, typer.Option("--all", help="Select all volumes.")] = False,
     pools: Annotated[
-        list[str] | None, _option("--pool", "NAME", "Select the volumes of this pool; repeatable.")
+        list[str] | None,
+        _option("--pool", "NAME", "Select the volumes of this pool; repeatable."),
+        Completes.POOL,
     ] = None,
     namespaces: Annotated[
         list[str] | None,
@@ -34,14 +39,17 @@ def settings(
     ] = None,
     at: Annotated[str | None, _option("--at", "HH:MM", "Run every day at this time.")] = None,
     cron: Annotated[
-        str | None, _option("--cron", "LINE", "Run at the times of this cron line.")
+        str | None, _option("--cron", "LINE", "Run at the times of this cron line."), ReadAs.CRON
     ] = None,
     every: Annotated[
-        str | None, _option("--every", "T", "Run at this interval, like 15m or 1h.")
+        str | None,
+        _option("--every", "T", "Run at this interval, like 15m or 1h."),
+        ReadAs.DURATION,
     ] = None,
     time_zone: Annotated[
         str | None,
         _option("--time-zone --timezone", "ZONE", "Like Europe/Berlin. A new policy uses UTC."),
+        ReadAs.TIME_ZONE,
     ] = None,
     keep: Annotated[
         int | None,
@@ -54,20 +62,32 @@ def settings(
     backup_to: Annotated[
         str | None,
         _option("--backup-to", "REPOSITORY", "Back each snapshot up to this name or URL."),
+        Completes.REPOSITORY,
     ] = None,
     keep_backups: Annotated[
         int | None,
         _option("--keep-backups", "N", "Backups to keep of each volume. The default is --keep."),
     ] = None,
     rate: Annotated[
-        str | None, _option("--rate", "S", "Limit of each backup, like 50MiB/s; 0: none.")
+        str | None,
+        _option("--rate", "S", "Limit of each backup, like 50MiB/s; 0: none."),
+        ReadAs.RATE,
     ] = None,
     verify_every: Annotated[
-        str | None, _option("--verify-every", "T", "Read a new backup back this often; 0: never.")
+        str | None,
+        _option("--verify-every", "T", "Read a new backup back this often; 0: never."),
+        ReadAs.LONG_DURATION,
     ] = None,
     key_file: EncryptOption = None,
 ) -> None:
     """Only declares the options of `create` and `update`, named as in PolicyOptions."""
+
+
+ZONE_OF_INTERVAL = Idle(
+    "time_zone",
+    when=lambda values: values["every"],
+    why="with --every, because an interval has no time zone",
+)
 
 
 def selector_text(policy: PolicyInfo) -> str:

@@ -8,6 +8,7 @@ from typing import Annotated
 import typer
 
 from curve_py.base import clock
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import PoolFilter
@@ -17,9 +18,11 @@ from curve_py.records.policies import PROTECTION_STATES
 
 
 def run(
-    volume: Annotated[str, typer.Argument(help="List only this volume.")] = "",
+    volume: Annotated[str, typer.Argument(help="List only this volume."), Completes.VOLUME] = "",
     pool: PoolFilter = "",
-    policy: Annotated[str, typer.Option(help="List only those that this policy selects.")] = "",
+    policy: Annotated[
+        str, typer.Option(help="List only those that this policy selects."), Completes.POLICY
+    ] = "",
     state: Annotated[str, typer.Option(help=f"One of: {', '.join(PROTECTION_STATES)}.")] = "",
     wide: WideOption = False,
     dir: DirOption = None,  # noqa: A002

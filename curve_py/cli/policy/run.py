@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from dataclasses import asdict
+from typing import Annotated
 
 from curve_py.base.command_text import command_text
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
 
 
 def run(
-    name: str,
+    name: Annotated[str, Completes.POLICY],
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

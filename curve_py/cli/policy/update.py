@@ -9,10 +9,11 @@ from typing import Annotated, cast
 import typer
 
 from curve_py.cli.backup.options import NoEncryptionOption
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.policy import fields
-from curve_py.cli.verb import sharing
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 from curve_py.client.core import calls
 from curve_py.client.policies import operations
@@ -23,10 +24,10 @@ from curve_py.records.policies import PolicyInfo
 from curve_py.service.premises import UNACCEPTED_LOSS, assuming, loses_only, premise
 
 
-@sharing(fields.settings)
+@verb(shared_options=fields.settings, refuses_increments=True, idle=[fields.ZONE_OF_INTERVAL])
 def run(
     ctx: typer.Context,
-    name: str,
+    name: Annotated[str, Completes.POLICY],
     no_backup: Annotated[bool, typer.Option("--no-backup", help="Take only snapshots.")] = False,
     no_encryption: NoEncryptionOption = False,
     yes: YesOption = False,

@@ -21,6 +21,7 @@ from curve_py.cli.pool.settings import (
     settings_sentences,
 )
 from curve_py.cli.traits import sizes
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster, PoolInfo
 from curve_py.parsing.durations import format_duration
 from curve_py.rules.pool_settings import pool_settings
@@ -35,6 +36,7 @@ class DomainChoice(StrEnum):
     CHUNKSERVER = "chunkserver"
 
 
+@verb(repeatable=True)
 def run(
     name: Annotated[str, typer.Argument(help="Name of the pool.")] = "default",
     replicas: Annotated[int, typer.Option(help="Replicas of each copyset.")] = 3,

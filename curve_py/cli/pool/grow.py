@@ -7,14 +7,17 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.pool.growth_text import growth_sentence
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 
 
+@verb(refuses_increments=True)
 def run(
-    name: Annotated[str, typer.Argument(help="Name of the pool.")] = "default",
+    name: Annotated[str, typer.Argument(help="Name of the pool."), Completes.POOL] = "default",
     copysets: Annotated[
         int | None,
         typer.Option(

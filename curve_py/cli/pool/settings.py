@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.typed_values import ReadAs
 from curve_py.client import PoolInfo
 from curve_py.parsing.durations import format_duration
 from curve_py.parsing.sizes import format_size
@@ -20,7 +21,9 @@ DiskClassOption = Annotated[
     ),
 ]
 QuotaOption = Annotated[
-    str | None, typer.Option(metavar="S", help="Limit the sum of the volumes' sizes, like 10TiB.")
+    str | None,
+    typer.Option(metavar="S", help="Limit the sum of the volumes' sizes, like 10TiB."),
+    ReadAs.SIZE,
 ]
 OvercommitOption = Annotated[
     str | None,
@@ -29,7 +32,9 @@ OvercommitOption = Annotated[
     ),
 ]
 TrashTimeOption = Annotated[
-    str | None, typer.Option(metavar="T", help="Keep deleted volumes for this time, like 7d.")
+    str | None,
+    typer.Option(metavar="T", help="Keep deleted volumes for this time, like 7d."),
+    ReadAs.LONG_DURATION,
 ]
 LocalityOption = Annotated[
     str | None,

@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import find_pool
@@ -16,7 +17,7 @@ from curve_py.parsing.sizes import format_size
 
 
 def run(
-    name: Annotated[str, typer.Argument()] = "default",
+    name: Annotated[str, typer.Argument(), Completes.POOL] = "default",
     parts: Annotated[
         int, typer.Option(min=0, metavar="COUNT", help="How many parts of its used space to list.")
     ] = 10,

@@ -7,6 +7,8 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
+from curve_py.cli.idle_options import Idle
 from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.pool.settings import (
@@ -17,11 +19,23 @@ from curve_py.cli.pool.settings import (
     TrashTimeOption,
     settings_sentences,
 )
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 
 
+@verb(
+    refuses_increments=True,
+    idle=[
+        Idle(
+            "accept_risk",
+            when=lambda values: not (values["replicas"] or values["failure_domain"]),
+            why="without --replicas or --failure-domain, because no other setting lowers the "
+            "protection",
+        )
+    ],
+)
 def run(
-    name: Annotated[str, typer.Argument(help="Name of the pool.")] = "default",
+    name: Annotated[str, typer.Argument(help="Name of the pool."), Completes.POOL] = "default",
     replicas: Annotated[
         int | None, typer.Option(metavar="N", help="Replicas of each copyset, 1 to 6.")
     ] = None,

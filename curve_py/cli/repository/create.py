@@ -9,19 +9,24 @@ from typing import Annotated
 import typer
 
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.repository.fields import CREDENTIALS_HELP, StoredKeyOption, report
 from curve_py.cli.traits import places
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster, RepositoryInfo
 
 
+@verb(repeatable=True)
 def run(
     name: str,
     url: str,
     key_file: StoredKeyOption = None,
     pool: Annotated[
-        str, typer.Option(help="Take only this pool's volumes, and let its keys use the name.")
+        str,
+        typer.Option(help="Take only this pool's volumes, and let its keys use the name."),
+        Completes.POOL,
     ] = "",
     credentials: Annotated[bool, typer.Option(help=CREDENTIALS_HELP)] = True,
     dir: DirOption = None,  # noqa: A002

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from typing import Annotated
+
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.cli.verb import NamesArgument, for_each
+from curve_py.cli.verb import NamesArgument, for_each, verb
 from curve_py.client import Cluster
 
 
+@verb(repeatable=True)
 def run(
-    names: NamesArgument,
+    names: Annotated[NamesArgument, Completes.REPOSITORY, repeat.NAME],
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import asdict
+from typing import Annotated
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.showing import show_record
@@ -11,7 +13,7 @@ from curve_py.client import Cluster
 
 
 def run(
-    name: str,
+    name: Annotated[str, Completes.REPOSITORY],
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

@@ -6,14 +6,17 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.repository.fields import CREDENTIALS_HELP, StoredKeyOption, report
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 
 
+@verb(refuses_increments=True)
 def run(
-    name: str,
+    name: Annotated[str, Completes.REPOSITORY],
     credentials: Annotated[
         bool | None, typer.Option(help=CREDENTIALS_HELP, show_default=False)
     ] = None,

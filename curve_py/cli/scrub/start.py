@@ -8,9 +8,11 @@ import typer
 
 from curve_py.cli.chunkserver.find import HELP, find_chunkserver
 from curve_py.cli.chunkserver.names import Names
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.scrub.status import show_scrub
+from curve_py.cli.typed_values import ReadAs
 from curve_py.client import Cluster
 from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.parsing.lists import split_list
@@ -19,13 +21,16 @@ from curve_py.parsing.sizes import parse_rate
 StoreOption = Annotated[
     list[str] | None,
     typer.Option("--store", metavar="ID", help=f"{HELP} May be repeated. Default: all."),
+    Completes.CHUNKSERVER,
 ]
 
 
 def run(
     store: StoreOption = None,
     rate: Annotated[
-        str, typer.Option(metavar="RATE", help="Limit for each store, such as 16MiB/s. 0: none.")
+        str,
+        typer.Option(metavar="RATE", help="Limit for each store, such as 16MiB/s. 0: none."),
+        ReadAs.RATE,
     ] = "",
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

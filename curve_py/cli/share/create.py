@@ -23,6 +23,8 @@ from curve_py.cli.options import (
 from curve_py.cli.output import Output
 from curve_py.cli.share.fields import NONE, access_line, mount_lines, share_fields, warning_lines
 from curve_py.cli.traits import stripe_traits, volume_traits
+from curve_py.cli.typed_values import ReadAs
+from curve_py.cli.verb import verb
 from curve_py.cli.volume.size import rounding_lines, size_text
 from curve_py.client import Cluster, ShareInfo, ShareList, Shares
 from curve_py.client.discovery.directory import ClusterDirectory
@@ -38,9 +40,10 @@ _HEARTBEAT_SECONDS = 3.0
 _POLL_SECONDS = 0.1
 
 
+@verb(repeatable=True)
 def run(
     name: str,
-    size: Annotated[str, typer.Argument(help="Like 10GiB or 1.5T; at least 300MiB.")],
+    size: Annotated[str, typer.Argument(help="Like 10GiB or 1.5T; at least 300MiB."), ReadAs.SIZE],
     allow: Annotated[
         list[str] | None,
         typer.Option(

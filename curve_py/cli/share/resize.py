@@ -6,16 +6,20 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.share.fields import not_served_line, share_fields
+from curve_py.cli.typed_values import ReadAs
 from curve_py.cli.volume.size import rounding_lines, size_text
 from curve_py.client import Cluster
 
 
 def run(
-    name: str,
-    size: Annotated[str, typer.Argument(help="The new size, like 20GiB, or what to add: +5GiB.")],
+    name: Annotated[str, Completes.SHARE],
+    size: Annotated[
+        str, typer.Argument(help="The new size, like 20GiB, or what to add: +5GiB."), ReadAs.SIZE
+    ],
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Annotated
 
 from curve_py.base.types import CLAIM_LABEL
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.share.fields import access_line, mount_lines, share_fields, state_text
@@ -13,7 +15,11 @@ from curve_py.client import Cluster, ShareDirectoryInfo, ShareInfo
 from curve_py.parsing.sizes import format_size
 
 
-def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
+def run(
+    name: Annotated[str, Completes.SHARE],
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
     """Show one share: state, server, usage, clients, directories and the mount command."""
     output = Output(json)
     with Cluster.connect(dir) as cluster:

@@ -7,16 +7,22 @@ from typing import Annotated
 import typer
 
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 from curve_py.client.core.requests import not_published
 
 
+@verb(repeatable=True)
 def run(
-    name: str,
+    name: Annotated[str, Completes.SHARE, repeat.NAME],
     node: Annotated[
-        str, typer.Option(metavar="N", help="Only from this node; by default from all.")
+        str,
+        typer.Option(metavar="N", help="Only from this node; by default from all."),
+        Completes.NODE,
+        repeat.NODE,
     ] = "",
     force: Annotated[
         bool, typer.Option("--force", help="Take it even while it is mounted there.")

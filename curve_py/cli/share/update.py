@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.share.fields import (
@@ -16,12 +17,14 @@ from curve_py.cli.share.fields import (
     share_fields,
     warning_lines,
 )
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 from curve_py.errors import InvalidError
 
 
+@verb(refuses_increments=True)
 def run(
-    name: str,
+    name: Annotated[str, Completes.SHARE],
     allow: Annotated[
         list[str] | None,
         typer.Option(metavar="NETWORK", help="Admit this IP address or network. May be repeated."),

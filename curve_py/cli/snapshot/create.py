@@ -8,15 +8,18 @@ from typing import Annotated
 import typer
 
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import SnapshotsArgument, snapshot_fields
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster, SnapshotInfo
 from curve_py.parsing.lists import split_list
 
 
+@verb(repeatable=True)
 def run(
-    names: SnapshotsArgument,
+    names: Annotated[SnapshotsArgument, Completes.NEW_SNAPSHOT],
     group: Annotated[
         str, typer.Option(metavar="NAME", help="Name of the group; by default a generated one.")
     ] = "",

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 from typing import Annotated
 
 import typer
 
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import SnapshotsArgument
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, NotFoundError
@@ -18,9 +21,12 @@ from curve_py.local.exports.exports import Exports
 from curve_py.parsing.lists import split_list
 from curve_py.service.premises import assuming, premise
 
+_SNAPSHOT_LIST = replace(repeat.SNAPSHOT, is_list=True)
 
+
+@verb(repeatable=True)
 def run(
-    names: SnapshotsArgument,
+    names: Annotated[SnapshotsArgument, Completes.SNAPSHOT, _SNAPSHOT_LIST],
     force: Annotated[
         bool, typer.Option("--force", help="Delete it even while it is attached or exported.")
     ] = False,

@@ -9,6 +9,7 @@ from typing import Annotated
 import typer
 
 from curve_py.bench.ending import ended_in_order
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import SnapshotArgument
@@ -25,6 +26,7 @@ def run(
         typer.Option(
             metavar="[VOLUME@]NAME", help="Another snapshot of the same volume.", show_default=False
         ),
+        Completes.SNAPSHOT,
     ] = None,
     offset: Annotated[str, typer.Option(metavar="S", help="Begin here, like 10GiB.")] = "0",
     dir: DirOption = None,  # noqa: A002

@@ -8,11 +8,14 @@ from typing import Annotated, Any
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.client import BackupPlan, ScheduleInfo, SnapshotInfo
 from curve_py.parsing.durations import format_duration
 from curve_py.parsing.sizes import format_size
 
-SnapshotArgument = Annotated[str, typer.Argument(metavar="VOLUME@NAME", show_default=False)]
+SnapshotArgument = Annotated[
+    str, typer.Argument(metavar="VOLUME@NAME", show_default=False), Completes.SNAPSHOT
+]
 SnapshotsArgument = Annotated[
     list[str], typer.Argument(metavar="VOLUME@NAME...", show_default=False)
 ]

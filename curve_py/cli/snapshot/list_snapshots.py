@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from curve_py.base.command_text import command_text
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import LabelFilter, PoolFilter, selection
@@ -17,7 +18,9 @@ from curve_py.rules.data_loss import LOST_HEALTH
 
 
 def run(
-    volume: Annotated[str, typer.Argument(help="List only this volume's snapshots.")] = "",
+    volume: Annotated[
+        str, typer.Argument(help="List only this volume's snapshots."), Completes.VOLUME
+    ] = "",
     group: Annotated[str, typer.Option(metavar="NAME", help="List only this group.")] = "",
     pool: PoolFilter = "",
     label: LabelFilter = None,

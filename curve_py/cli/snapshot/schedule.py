@@ -9,23 +9,31 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.backup.options import EncryptOption, NoEncryptionOption
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import schedule_fields, schedule_text
+from curve_py.cli.typed_values import ReadAs
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster, ScheduleInfo
 
 
+@verb(repeatable=True, refuses_increments=True)
 def run(
-    volume: str,
+    volume: Annotated[str, Completes.VOLUME],
     every: Annotated[
-        str, typer.Option(metavar="T", help="Like 15m, 1h or 7d.", show_default=False)
+        str,
+        typer.Option(metavar="T", help="Like 15m, 1h or 7d.", show_default=False),
+        ReadAs.DURATION,
     ],
     keep: Annotated[int, typer.Option(help="Number of its snapshots to keep.", show_default=False)],
     name: Annotated[
         str, typer.Option("--name", help="Name of the schedule; by default its interval.")
     ] = "",
     backup_to: Annotated[
-        str, typer.Option(metavar="URL", help="Also back each snapshot up to this repository.")
+        str,
+        typer.Option(metavar="URL", help="Also back each snapshot up to this repository."),
+        Completes.REPOSITORY,
     ] = "",
     keep_backups: Annotated[
         int | None,
@@ -38,6 +46,7 @@ def run(
     rate: Annotated[
         str | None,
         typer.Option(metavar="S", help="Rate limit, like 50MiB/s; 0: none.", show_default=False),
+        ReadAs.RATE,
     ] = None,
     no_backup: Annotated[
         bool, typer.Option("--no-backup", help="Stop backing up the schedule's snapshots.")

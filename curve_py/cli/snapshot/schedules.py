@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from curve_py.base.command_text import command_text
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import plan_text, schedule_fields, time_text
@@ -15,7 +16,9 @@ from curve_py.parsing.durations import format_duration
 
 
 def run(
-    volume: Annotated[str, typer.Argument(help="List only this volume's schedules.")] = "",
+    volume: Annotated[
+        str, typer.Argument(help="List only this volume's schedules."), Completes.VOLUME
+    ] = "",
     wide: WideOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

@@ -7,18 +7,24 @@ from typing import Annotated
 import typer
 
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import schedule_fields
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 from curve_py.parsing.lists import split_list
 
+_SCHEDULE_LIST = repeat.NameForm(f"(policy:)?{repeat.NAME.pattern}", is_list=True)
 
+
+@verb(repeatable=True)
 def run(
-    volume: str,
+    volume: Annotated[str, Completes.VOLUME, repeat.NAME],
     names: Annotated[
         list[str] | None,
         typer.Argument(metavar="SCHEDULE...", help="By default all schedules of the volume."),
+        _SCHEDULE_LIST,
     ] = None,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.verb import for_each
@@ -14,7 +15,9 @@ from curve_py.client import Cluster
 
 
 def run(
-    task_ids: Annotated[list[int], typer.Argument(metavar="ID...", show_default=False)],
+    task_ids: Annotated[
+        list[int], typer.Argument(metavar="ID...", show_default=False), Completes.TASK
+    ],
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

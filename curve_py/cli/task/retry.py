@@ -8,13 +8,14 @@ from typing import Annotated
 import typer
 
 from curve_py.base.command_text import command_text
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
 
 
 def run(
-    task_id: Annotated[int, typer.Argument(metavar="ID")],
+    task_id: Annotated[int, typer.Argument(metavar="ID"), Completes.TASK],
     url: Annotated[
         str,
         typer.Option(

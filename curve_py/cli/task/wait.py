@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import wait_for
@@ -14,7 +15,7 @@ from curve_py.client import Cluster
 
 
 def run(
-    task_id: Annotated[int, typer.Argument(metavar="ID")],
+    task_id: Annotated[int, typer.Argument(metavar="ID"), Completes.TASK],
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

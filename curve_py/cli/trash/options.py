@@ -9,13 +9,16 @@ import typer
 
 from curve_py.base.command_text import command_text
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.client import Cluster
 from curve_py.client.trash.operations import TrashedVolume
 from curve_py.errors import ConflictError, InvalidError, NotFoundError
 
 _NAMED_MAX = 8  # ids in one message
 
-NameArgument = Annotated[str | None, typer.Argument(help="The name that the volume had.")]
+NameArgument = Annotated[
+    str | None, typer.Argument(help="The name that the volume had."), Completes.TRASH
+]
 IdOption = Annotated[
     int | None, typer.Option("--id", help="Instead of the name: its id in `curve trash list`.")
 ]

@@ -7,24 +7,35 @@ from typing import Annotated
 import typer
 
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.trash.options import chosen_volumes
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 from curve_py.errors import ConflictError, InvalidError, NotFoundError
 from curve_py.service.premises import assuming, premise
 
 
+@verb(repeatable=True)
 def run(
     names: Annotated[
-        list[str] | None, typer.Argument(metavar="NAME...", help="The names that the volumes had.")
+        list[str] | None,
+        typer.Argument(metavar="NAME...", help="The names that the volumes had."),
+        Completes.TRASH,
+        repeat.NAME,
     ] = None,
     volume_ids: Annotated[
         list[int] | None,
         typer.Option("--id", help="Instead of names: an id in `curve trash list`; repeatable."),
     ] = None,
     everything: Annotated[bool, typer.Option("--all", help="Empty the trash.")] = False,
-    pool: Annotated[str | None, typer.Option(help="With --all: only this pool's trash.")] = None,
+    pool: Annotated[
+        str | None,
+        typer.Option(help="With --all: only this pool's trash."),
+        Completes.POOL,
+        repeat.NAME,
+    ] = None,
     yes: YesOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

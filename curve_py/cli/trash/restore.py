@@ -10,12 +10,14 @@ from curve_py.cli import repeat
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.trash.options import IdOption, NameArgument, chosen_volume
+from curve_py.cli.verb import verb
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster, VolumeInfo
 from curve_py.errors import ExistsError, NotFoundError
 from curve_py.proto.meta_pb2 import GetVolumeRequest
 
 
+@verb(repeatable=True, refuses_increments=True)
 def run(
     name: NameArgument = None,
     volume_id: IdOption = None,

@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import volume_fields
@@ -13,7 +14,7 @@ from curve_py.client import Cluster
 
 
 def run(
-    name: str,
+    name: Annotated[str, Completes.VOLUME],
     loss: Annotated[int, typer.Argument(help="Its number, which `curve volume show` prints.")],
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

@@ -11,7 +11,9 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.chunkserver.names import check_attachable
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import (
+    SHARED_SNAPSHOT,
     DirOption,
     JsonOption,
     MigrateOption,
@@ -22,6 +24,7 @@ from curve_py.cli.options import (
     check_one_of,
 )
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.cli.volume import encryption
 from curve_py.cli.volume.fields import device_fields
 from curve_py.client.discovery.directory import ClusterDirectory
@@ -53,8 +56,9 @@ _TYPES = {
 }
 
 
+@verb(idle=[SHARED_SNAPSHOT])
 def run(
-    name: str,
+    name: Annotated[str, Completes.VOLUME_OR_SNAPSHOT],
     device_type: Annotated[
         DeviceChoice, typer.Option(help="Kind of block device; see `curve node doctor`.")
     ] = DeviceChoice.AUTO,

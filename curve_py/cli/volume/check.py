@@ -6,11 +6,13 @@ from dataclasses import asdict
 from functools import partial
 from itertools import groupby
 from operator import attrgetter
+from typing import Annotated
 
 import typer
 
 from curve_py.base.types import copyset_text
 from curve_py.cli.chunkserver.names import Names
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
@@ -20,7 +22,11 @@ from curve_py.client.volumes.checks import ReplicaDifference
 DIFFERENCES_EXIT = 3
 
 
-def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
+def run(
+    name: Annotated[str, Completes.VOLUME],
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
     """Read the written data of a volume from every replica and compare it, also while it is in use.
 
     Exit code 3 when replicas differ or are damaged, or when the check is incomplete. A replica that

@@ -10,22 +10,29 @@ import typer
 from curve_py.base.command_text import command_text
 from curve_py.cli import origins, repeat
 from curve_py.cli.backup.options import LargerSizeOption
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.traits import volume_traits
+from curve_py.cli.verb import verb
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.cli.volume.left_behind import inheritance_lines
 from curve_py.cli.volume.size import rounding_lines, size_text
 from curve_py.client import Cluster, VolumeInfo
 
 
+@verb(repeatable=True, refuses_increments=True)
 def run(
     source: Annotated[
-        str, typer.Argument(help="A snapshot VOLUME@NAME, or a volume as it is now.")
+        str,
+        typer.Argument(help="A snapshot VOLUME@NAME, or a volume as it is now."),
+        Completes.VOLUME_OR_SNAPSHOT,
     ],
     name: str,
     size: LargerSizeOption = None,
-    pool: Annotated[str, typer.Option(help="Copy it into this pool, in the background.")] = "",
+    pool: Annotated[
+        str, typer.Option(help="Copy it into this pool, in the background."), Completes.POOL
+    ] = "",
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

@@ -18,6 +18,8 @@ from curve_py.cli.options import (
 )
 from curve_py.cli.output import Output
 from curve_py.cli.traits import stripe_traits, volume_traits
+from curve_py.cli.typed_values import ReadAs
+from curve_py.cli.verb import verb
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.cli.volume.size import HEADER_LINE, rounding_lines, size_text
 from curve_py.client import Cluster, VolumeInfo
@@ -26,6 +28,7 @@ from curve_py.parsing.sizes import parse_size
 from curve_py.rules.labels import parse_labels
 
 
+@verb(repeatable=True)
 def run(
     name: str,
     size: Annotated[
@@ -33,6 +36,7 @@ def run(
         typer.Argument(
             help="Like 10GiB, 500MB or 1.5T; rounded up to 4 KiB unless it is whole sectors."
         ),
+        ReadAs.SIZE,
     ],
     stripe_unit: StripeUnitOption = "16MiB",
     stripe_count: StripeCountOption = 1,

@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.trash.options import check_not_only_trashed
@@ -16,7 +17,7 @@ from curve_py.cli.trash.words import (
     trash_fields,
     trashed_sentence,
 )
-from curve_py.cli.verb import NamesArgument, for_each
+from curve_py.cli.verb import NamesArgument, for_each, verb
 from curve_py.cli.volume.claims import confirm_deletion
 from curve_py.client import Cluster
 from curve_py.client.discovery.directory import ClusterDirectory
@@ -24,8 +25,9 @@ from curve_py.local.exports.exports import Exports
 from curve_py.service.premises import assuming
 
 
+@verb(repeatable=True)
 def run(
-    names: NamesArgument,
+    names: Annotated[NamesArgument, Completes.VOLUME, repeat.VOLUME_OR_SNAPSHOT],
     force: Annotated[
         bool, typer.Option("--force", help="Delete it even while it is attached.")
     ] = False,

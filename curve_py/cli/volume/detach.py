@@ -8,8 +8,10 @@ import typer
 
 from curve_py.base.command_text import command_text
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.cli.volume import encryption
 from curve_py.client import Cluster
 from curve_py.client.core.attachment import FENCE_SECONDS
@@ -19,8 +21,9 @@ from curve_py.local.agent import LocalAgent
 from curve_py.proto import meta_pb2 as pb
 
 
+@verb(repeatable=True)
 def run(
-    name: str,
+    name: Annotated[str, Completes.VOLUME_OR_SNAPSHOT, repeat.VOLUME_OR_SNAPSHOT],
     force: Annotated[
         bool,
         typer.Option("--force", help="Detach it even while in use. Its users get I/O errors."),

@@ -14,6 +14,7 @@ import typer
 
 from curve_py.cli import repeat
 from curve_py.cli.chunkserver.names import check_attachable
+from curve_py.cli.completion import Completes
 from curve_py.cli.nvme_options import (
     AllowHostOption,
     AnyHostOption,
@@ -22,6 +23,7 @@ from curve_py.cli.nvme_options import (
     access_of,
 )
 from curve_py.cli.options import (
+    SHARED_SNAPSHOT,
     DirOption,
     JsonOption,
     MigrateOption,
@@ -32,6 +34,7 @@ from curve_py.cli.options import (
     check_one_of,
 )
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.cli.volume.guest_settings import libvirt_elements, qemu_options
 from curve_py.client import AttachMode
 from curve_py.client.discovery.directory import ClusterDirectory
@@ -55,8 +58,9 @@ from curve_py.records.nvme import NvmeAccess, connect_command
 from curve_py.records.snapshots import is_snapshot_name
 
 
+@verb(repeatable=True, idle=[SHARED_SNAPSHOT])
 def run(
-    name: str,
+    name: Annotated[str, Completes.VOLUME_OR_SNAPSHOT],
     nbd: Annotated[
         str, typer.Option("--nbd", metavar="ADDRESS", help="NBD at unix:PATH or tcp:HOST:PORT.")
     ] = "",

@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from curve_py.base.command_text import command_text
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import wait_for
@@ -15,7 +16,7 @@ from curve_py.client import Cluster
 
 
 def run(
-    name: str,
+    name: Annotated[str, Completes.VOLUME],
     wait: Annotated[bool, typer.Option(help="Wait until the data is copied.")] = True,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

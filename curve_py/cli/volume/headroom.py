@@ -9,8 +9,10 @@ from typing import Annotated
 import typer
 
 from curve_py.base.types import HEADROOM_SECONDS_MAX
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption, check_one_of
 from curve_py.cli.output import Output
+from curve_py.cli.typed_values import ReadAs
 from curve_py.client import Cluster
 from curve_py.errors import NoSpaceError, UnavailableError
 from curve_py.parsing.durations import parse_duration
@@ -20,9 +22,11 @@ _MINUTES_MAX = HEADROOM_SECONDS_MAX // 60
 
 
 def run(
-    name: str,
+    name: Annotated[str, Completes.VOLUME],
     duration: Annotated[
-        str, typer.Option("--for", metavar="T", help="How long it may do so. Default: 1h.")
+        str,
+        typer.Option("--for", metavar="T", help="How long it may do so. Default: 1h."),
+        ReadAs.DURATION,
     ] = "",
     minutes: Annotated[
         int | None,

@@ -17,11 +17,13 @@ from curve_py.cli.options import DirOption, JsonOption, PoolOption, SectorSizeOp
 from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import following, report_load
 from curve_py.cli.traits import volume_traits
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster, VolumeInfo
 from curve_py.transfers.jobs.allocator import keep_buffers
 from curve_py.transfers.sources.formats import FORMAT_WORDS
 
 
+@verb(repeatable=True, refuses_increments=True)
 def run(
     name: str,
     source: Annotated[str, typer.Argument(help="A file, or an http://, https:// or s3:// URL.")],

@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import labels_text
@@ -15,7 +16,7 @@ from curve_py.rules.labels import parse_labels, split_labels
 
 
 def run(
-    name: str,
+    name: Annotated[str, Completes.VOLUME],
     changes: Annotated[
         list[str], typer.Argument(metavar="KEY=VALUE...", help="KEY- removes a label.")
     ],

@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from curve_py.base.command_text import command_text
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import wait_for
@@ -18,8 +19,8 @@ from curve_py.rules import inheritance
 
 
 def run(
-    name: str,
-    pool: Annotated[str, typer.Option(help="The new pool.", show_default=False)],
+    name: Annotated[str, Completes.VOLUME],
+    pool: Annotated[str, typer.Option(help="The new pool.", show_default=False), Completes.POOL],
     wait: Annotated[bool, typer.Option(help="Wait until the volume is there.")] = True,
     accept_risk: AcceptRiskOption = False,
     dir: DirOption = None,  # noqa: A002

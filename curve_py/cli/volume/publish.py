@@ -6,18 +6,29 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli.options import AnyDirOption, JsonOption, ReadOnlyOption, SharedOption
+from curve_py.cli.completion import Completes
+from curve_py.cli.options import (
+    SHARED_SNAPSHOT,
+    AnyDirOption,
+    JsonOption,
+    ReadOnlyOption,
+    SharedOption,
+)
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 from curve_py.client.core import calls
 from curve_py.client.volumes import publishing
 from curve_py.local.node_access import attach_mode
 
 
+@verb(repeatable=True, idle=[SHARED_SNAPSHOT])
 def run(
-    name: str,
+    name: Annotated[str, Completes.VOLUME],
     node: Annotated[
-        str, typer.Option(metavar="ID", help="The node id of its key.", show_default=False)
+        str,
+        typer.Option(metavar="ID", help="The node id of its key.", show_default=False),
+        Completes.NODE,
     ],
     read_only: ReadOnlyOption = False,
     shared: SharedOption = False,

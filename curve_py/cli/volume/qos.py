@@ -7,8 +7,11 @@ from typing import Annotated, Any
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption, seconds_option
 from curve_py.cli.output import Output
+from curve_py.cli.typed_values import ReadAs
+from curve_py.cli.verb import verb
 from curve_py.cli.volume.fields import qos_text, volume_fields
 from curve_py.client import Cluster
 
@@ -17,16 +20,21 @@ def _option(metavar: str, meaning: str) -> Any:
     return typer.Option(metavar=metavar, help=meaning, show_default=False)
 
 
+@verb(refuses_increments=True)
 def run(
-    name: str,
+    name: Annotated[str, Completes.VOLUME],
     iops: Annotated[int | None, _option("N", "Reads and writes per second, together.")] = None,
     read_iops: Annotated[int | None, _option("N", "Reads per second.")] = None,
     write_iops: Annotated[int | None, _option("N", "Writes per second.")] = None,
     bandwidth: Annotated[
-        str | None, _option("S", "Data read and written per second, like 100MiB.")
+        str | None, _option("S", "Data read and written per second, like 100MiB."), ReadAs.RATE
     ] = None,
-    read_bandwidth: Annotated[str | None, _option("S", "Data read per second.")] = None,
-    write_bandwidth: Annotated[str | None, _option("S", "Data written per second.")] = None,
+    read_bandwidth: Annotated[
+        str | None, _option("S", "Data read per second."), ReadAs.RATE
+    ] = None,
+    write_bandwidth: Annotated[
+        str | None, _option("S", "Data written per second."), ReadAs.RATE
+    ] = None,
     burst_seconds: Annotated[
         float | None,
         seconds_option(

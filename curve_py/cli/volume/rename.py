@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from typing import Annotated
+
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import volume_fields
@@ -11,7 +14,7 @@ from curve_py.local.exports.exports import Exports
 
 
 def run(
-    name: str,
+    name: Annotated[str, Completes.VOLUME],
     new_name: str,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

@@ -9,6 +9,7 @@ import typer
 
 from curve_py.base import clock
 from curve_py.base.chart import curve_command
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
@@ -22,7 +23,7 @@ _ANSWER_SECONDS = 600.0  # the repair goes on while the metaservers are away
 
 
 def run(
-    name: str,
+    name: Annotated[str, Completes.VOLUME],
     last: Annotated[
         bool, typer.Option("--last", help="Show the latest repair, and request none.")
     ] = False,

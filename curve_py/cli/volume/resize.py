@@ -6,8 +6,10 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.typed_values import ReadAs
 from curve_py.cli.volume import encryption
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.cli.volume.size import HEADER_LINE, rounding_lines, size_text
@@ -21,8 +23,10 @@ _ELSEWHERE = "Repeat this command on each machine that has attached it with --ke
 
 
 def run(
-    name: str,
-    size: Annotated[str, typer.Argument(help="The new size, like 20GiB, or what to add: +5GiB.")],
+    name: Annotated[str, Completes.VOLUME],
+    size: Annotated[
+        str, typer.Argument(help="The new size, like 20GiB, or what to add: +5GiB."), ReadAs.SIZE
+    ],
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

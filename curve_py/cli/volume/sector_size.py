@@ -7,8 +7,10 @@ from typing import Annotated
 import typer
 
 from curve_py.base.command_text import command_text
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.typed_values import ReadAs
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster
 from curve_py.client.discovery.directory import ClusterDirectory
@@ -16,8 +18,8 @@ from curve_py.local.exports.exports import Exports
 
 
 def run(
-    name: str,
-    size: Annotated[str, typer.Argument(metavar="BYTES", help="512 or 4096.")],
+    name: Annotated[str, Completes.VOLUME],
+    size: Annotated[str, typer.Argument(metavar="BYTES", help="512 or 4096."), ReadAs.SIZE],
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

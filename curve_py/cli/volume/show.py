@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import contextlib
 from dataclasses import asdict
+from typing import Annotated
 
 from curve_py.base.command_text import command_text
 from curve_py.base.types import CLAIM_LABEL
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.origins import origin_text
 from curve_py.cli.output import Output
@@ -29,7 +31,11 @@ from curve_py.parsing.sizes import format_size
 from curve_py.rules.data_loss import LOST_HEALTH, loss_problem
 
 
-def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
+def run(
+    name: Annotated[str, Completes.VOLUME_OR_SNAPSHOT],
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
     """Show one volume: size, health, space, source, snapshots, attachments, exports."""
     with Cluster.connect(dir) as cluster:
         volume = cluster.volumes().get(name)

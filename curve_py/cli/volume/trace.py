@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated, Any
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption, seconds_option
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
@@ -27,7 +28,7 @@ _ORDER = ("client", "network", "queue", "commit", "log", "follower", "answer", "
 
 
 def run(
-    name: str,
+    name: Annotated[str, Completes.VOLUME],
     seconds: Annotated[
         float,
         seconds_option("--seconds", "--for", meaning="How long; at most 10m."),

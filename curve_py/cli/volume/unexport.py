@@ -7,8 +7,10 @@ from typing import Annotated
 import typer
 
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client import AttachMode
 from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError
@@ -23,8 +25,9 @@ from curve_py.local.exports.exports import (
 from curve_py.local.exports.vhost_user_exports import VhostUserExports
 
 
+@verb(repeatable=True)
 def run(
-    name: str,
+    name: Annotated[str, Completes.VOLUME_OR_SNAPSHOT, repeat.VOLUME_OR_SNAPSHOT],
     address: Annotated[
         str,
         typer.Option("--address", metavar="ADDRESS", help="End only the export at this address."),

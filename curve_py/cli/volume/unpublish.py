@@ -7,17 +7,23 @@ from typing import Annotated
 import typer
 
 from curve_py.cli import repeat
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 from curve_py.client.core import calls
 from curve_py.client.volumes import publishing
 
 
+@verb(repeatable=True)
 def run(
-    name: str,
+    name: Annotated[str, Completes.VOLUME, repeat.VOLUME_OR_SNAPSHOT],
     node: Annotated[
-        str, typer.Option(metavar="N", help="Only from this node; by default from all.")
+        str,
+        typer.Option(metavar="N", help="Only from this node; by default from all."),
+        Completes.NODE,
+        repeat.NODE,
     ] = "",
     force: Annotated[
         bool, typer.Option("--force", help="Take it even while in use. Its users get I/O errors.")

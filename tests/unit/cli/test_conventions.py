@@ -5,16 +5,22 @@ import re
 import pytest
 import typer.main
 
-from curve_py.cli import typed_values
 from curve_py.cli.main import main
 from curve_py.cli.tables import PROPERTIES, table_lines
 from curve_py.cli.tree import app
+from curve_py.cli.typed_values import ReadAs, reading_of
 from curve_py.errors import InvalidError
 from curve_py.parsing.durations import parse_duration
 from curve_py.parsing.sizes import grown_size, parse_rate, parse_size
 
 ROOT = typer.main.get_command(app)
 NO_NOUNS = {"security", "scrub", "store", "bench", "node", "internal"}  # they have no instances
+# By the usual names of parameters.
+DURATIONS = {
+    *("trash_time", "valid_for", "verify_every", "every", "since", "duration", "timeout", "within"),
+    *("seconds", "interval", "burst_seconds"),
+}
+AMOUNTS = {"size", "store_size", "volume_size", "stripe_unit", "quota", "rate", "bandwidth"}
 
 
 def children(group):
@@ -60,8 +66,25 @@ def test_waiting_and_durations_are_spelled_alike():
         own = flags(verb)
         assert ("--wait" in own) == ("--no-wait" in own), name
         for each in verb.params:
-            if each.name in typed_values.DURATIONS | {"seconds", "interval", "burst_seconds"}:
+            if each.name in DURATIONS:
                 assert each.metavar == "T", (name, each.name)
+
+
+def test_no_verb_forgets_to_say_how_it_reads_a_value():
+    for name, verb in VERBS.items():
+        kinds = verb.marked(ReadAs)
+        for each in verb.params:
+            is_text = each.type_descriptor.annotation is str and not each.multiple
+            if each.name in kinds:
+                assert is_text, (name, each.name)
+            else:
+                assert not (is_text and each.name in DURATIONS | AMOUNTS), (name, each.name)
+
+
+def test_every_verb_that_replaces_values_refuses_increments():
+    for name, verb in VERBS.items():
+        if verb.name in ("update", "grow", "qos", "clone", "import", "restore", "schedule"):
+            assert verb.declared.refuses_increments, name
 
 
 @pytest.mark.parametrize("noun", ["", *sorted(GROUPS.keys() - {"internal"})])
@@ -97,26 +120,26 @@ def test_ordinary_spellings():
 
 
 @pytest.mark.parametrize(
-    ("parameter", "text", "said"),
+    ("kind", "text", "said"),
     [
-        ("size", "10GB", "10,000,000,000 bytes (9.31 GiB)"),
-        ("size", "10G", ""),
-        ("bandwidth", "100", "100 bytes per second"),
-        ("every", "15m", ""),
-        ("cron", "0 2 */2 * MON", "both */2 and MON (a Kubernetes CronJob needs only one"),
-        ("cron", "0 2 1 * ?/2", "both 1 and */2 (a Kubernetes CronJob needs only one"),
-        ("cron", "0 2 * * MON/2", "including Sunday"),
-        ("cron", "0 2-2/4 * * *", "2/4, which goes on"),
-        ("cron", "0 2 */2 * ?", ""),
-        ("cron", "0 12-22/2 */1 * TUE/2", ""),
-        ("cron", "0 2 * * SAT-SUN", ""),
-        ("cron", "nightly", ""),
-        ("trash_time", "3m", "3 minutes"),
-        ("trash_time", "2 months", "60 days"),
+        (ReadAs.SIZE, "10GB", "10,000,000,000 bytes (9.31 GiB)"),
+        (ReadAs.SIZE, "10G", ""),
+        (ReadAs.RATE, "100", "100 bytes per second"),
+        (ReadAs.DURATION, "15m", ""),
+        (ReadAs.CRON, "0 2 */2 * MON", "both */2 and MON (a Kubernetes CronJob needs only one"),
+        (ReadAs.CRON, "0 2 1 * ?/2", "both 1 and */2 (a Kubernetes CronJob needs only one"),
+        (ReadAs.CRON, "0 2 * * MON/2", "including Sunday"),
+        (ReadAs.CRON, "0 2-2/4 * * *", "2/4, which goes on"),
+        (ReadAs.CRON, "0 2 */2 * ?", ""),
+        (ReadAs.CRON, "0 12-22/2 */1 * TUE/2", ""),
+        (ReadAs.CRON, "0 2 * * SAT-SUN", ""),
+        (ReadAs.CRON, "nightly", ""),
+        (ReadAs.LONG_DURATION, "3m", "3 minutes"),
+        (ReadAs.LONG_DURATION, "2 months", "60 days"),
     ],
 )
-def test_a_value_with_two_meanings_is_said_in_words(parameter, text, said):
-    reading = typed_values.reading_of(parameter, text)
+def test_a_value_with_two_meanings_is_said_in_words(kind, text, said):
+    reading = reading_of(kind, text)
     assert said in reading
     assert bool(reading) == bool(said)
 

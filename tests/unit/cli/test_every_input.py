@@ -20,7 +20,7 @@ from harness.virtual.simulation import run
 from chunkserver.settings import ChunkserverSettings
 from csi_driver.settings import CsiSettings
 from csi_driver.share_server.settings import ShareServerSettings
-from curve_py.cli.idle_options import MAY_BE_EMPTY
+from curve_py.cli.idle_options import Takes
 from curve_py.cli.main import main
 from curve_py.cli.tree import app
 from curve_py.errors import ConfigError
@@ -35,13 +35,16 @@ from node_agent.settings import AgentSettings
 pytestmark = pytest.mark.real_time  # each walk of the routes has a simulation of its own
 
 
-def verbs(group):
+def verbs(group, noun=""):
     for name in group.list_commands(None):
         command = group.get_command(None, name)
-        yield from verbs(command) if hasattr(command, "list_commands") else [command]
+        if hasattr(command, "list_commands"):
+            yield from verbs(command, name)
+        else:
+            yield f"{noun} {name}".strip(), command
 
 
-VERBS = list(verbs(typer.main.get_command(app)))
+VERBS = dict(verbs(typer.main.get_command(app)))
 DOCUMENT = openapi_document()
 ROUTES = {
     (method.upper(), path): operation
@@ -73,27 +76,33 @@ def refusal_of(verb, *words):
 
 def test_no_verb_drops_a_value():
     assert len(VERBS) > 150
-    for verb in VERBS:
-        assert not refusal_of(verb), verb.title
-        assert "--colour" in refusal_of(verb, "--colour"), verb.title
+    for title, verb in VERBS.items():
+        assert not refusal_of(verb), title
+        assert "--colour" in refusal_of(verb, "--colour"), title
         for option in (each for each in verb.params if each.opts[0].startswith("-")):
             first, last, value = option.opts[0], option.opts[-1], value_for(option)
             if option.secondary_opts:
                 said = refusal_of(verb, first, option.secondary_opts[0])
-                assert "exclude each other" in said, (verb.title, first)
+                assert "exclude each other" in said, (title, first)
             elif not option.is_flag:
                 said = refusal_of(verb, first, value, last, value)
-                assert ("given 2 times" in said) != option.multiple, (verb.title, first, said)
-                may_be_empty = (verb.title, option.name) in MAY_BE_EMPTY
-                assert (first in refusal_of(verb, first, "")) != may_be_empty, (verb.title, first)
+                assert ("given 2 times" in said) != option.multiple, (title, first, said)
+                may_be_empty = Takes.EMPTY_VALUE in verb.marks.get(option.name, ())
+                assert (first in refusal_of(verb, first, "")) != may_be_empty, (title, first)
 
 
 def test_every_verb_reads_each_of_its_parameters():
-    for verb in VERBS:
+    for title, verb in VERBS.items():
         source = inspect.getsource(function := inspect.unwrap(verb.callback))
         nodes = (node for each in ast.parse(source).body[0].body for node in ast.walk(each))
         read = {node.id for node in nodes if isinstance(node, ast.Name)}
-        assert not inspect.signature(function).parameters.keys() - read, verb.title
+        assert not inspect.signature(function).parameters.keys() - read, title
+
+
+def test_every_idle_rule_names_parameters_of_its_verb():
+    for title, verb in VERBS.items():
+        for rule in verb.declared.idle:
+            assert set(rule.parameters) <= {each.name for each in verb.params}, title
 
 
 def test_a_refused_command_line_has_the_exit_code_2(capsys):

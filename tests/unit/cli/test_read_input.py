@@ -10,10 +10,8 @@ from lightkube.resources.core_v1 import Secret
 from csi_driver.request.backup_parameters import credentials_of
 from curve_py.backup.keys import new_key, parse_key
 from curve_py.base.types import LABELS_MAX
-from curve_py.cli.idle_options import IDLE, KEYED
-from curve_py.cli.questions import QUESTIONS
 from curve_py.cli.tree import app
-from curve_py.cli.typed_values import reading_of
+from curve_py.cli.typed_values import ReadAs, reading_of
 from curve_py.client.policies.options import request_of
 from curve_py.errors import InvalidError
 from curve_py.records import nvme
@@ -88,16 +86,6 @@ def test_a_command_refuses_what_it_would_not_obey(line, said):
     assert bool(refusal) == bool(said)
 
 
-def test_each_declared_verb_and_option_exists():
-    rows = [(verb, row.parameters) for row in IDLE for verb in row.verbs]
-    rows += [(verb, [name]) for verb, name in KEYED] + [(verb, ["yes"]) for verb in QUESTIONS]
-    for verb, parameters in rows:
-        command = ROOT
-        for word in verb.split():
-            command = command.get_command(None, word)
-        assert set(parameters) <= {each.name for each in command.params}, verb
-
-
 @pytest.mark.parametrize(
     ("parse", "texts", "said"),
     [
@@ -157,8 +145,8 @@ def test_a_mapping_selects_by_its_values_too():
 
 
 def test_a_zone_with_the_opposite_sign_is_said_in_words():
-    assert "read as UTC-2" in reading_of("time_zone", "Etc/GMT+2")
-    assert not reading_of("time_zone", "Europe/Berlin")
+    assert "read as UTC-2" in reading_of(ReadAs.TIME_ZONE, "Etc/GMT+2")
+    assert not reading_of(ReadAs.TIME_ZONE, "Europe/Berlin")
 
 
 def test_a_restored_volume_gets_no_former_owner_and_no_more_labels_than_fit():

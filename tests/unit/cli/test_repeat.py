@@ -15,6 +15,7 @@ from curve_py.errors import (
     UnavailableError,
 )
 
+ROOT = typer.main.get_command(app)
 # Verbs of these names create and delete nothing that a script names.
 OTHER_WORDS = """
     acknowledge-loss adopt allow attachments check demote diff disallow drain flatten grow headroom
@@ -33,16 +34,16 @@ OTHER_VERBS = {
 
 
 def test_every_verb_that_creates_or_deletes_has_the_option():
-    root, having, lacking = typer.main.get_command(app), set(), set()
-    for noun in set(root.list_commands(None)) - set(OTHER_NOUNS.split()):
-        group = root.get_command(None, noun)
+    having, lacking = set(), set()
+    for noun in set(ROOT.list_commands(None)) - set(OTHER_NOUNS.split()):
+        group = ROOT.get_command(None, noun)
         for word in group.list_commands(None) if hasattr(group, "list_commands") else ():
             if any("--if-needed" in each.opts for each in group.get_command(None, word).params):
                 having.add(f"{noun} {word}")
             elif word not in OTHER_WORDS.split():
                 lacking.add(f"{noun} {word}")
     assert lacking == OTHER_VERBS.keys()
-    assert having == repeat.VERBS
+    assert having == PARAMETERS.keys()
 
 
 # What becomes of each parameter when the work is done already. A plain one names the thing, or is
@@ -97,30 +98,35 @@ OF_EVERY_VERB = {"dir", "json", "metaservers", "secret", "if_needed"}
 DELETING_WORDS = "delete detach disable purge remove revoke unexport unpublish unschedule"
 
 
-@pytest.mark.parametrize("verb", sorted(repeat.VERBS))
+def command_of(verb):
+    noun, word = verb.split()
+    return ROOT.get_command(None, noun).get_command(None, word)
+
+
+@pytest.mark.parametrize("verb", PARAMETERS)
 def test_the_option_accounts_for_every_parameter(verb):
     """If this fails, make --if-needed compare or apply the new one, and then list it above."""
-    noun, word = verb.split()
-    command = typer.main.get_command(app).get_command(None, noun).get_command(None, word)
+    command = command_of(verb)
     present = {each.name for each in command.params} - OF_EVERY_VERB
     assert present == {each.removeprefix("-") for each in PARAMETERS[verb].split()}
-    if word in DELETING_WORDS.split():
+    if command.name in DELETING_WORDS.split():
         naming = present & {"name", "names", "volume", "volumes", "node", "pool"}
-        assert repeat.NAMES.get(verb, {}).keys() == naming
+        assert command.marked(repeat.NameForm).keys() == naming
 
 
 @pytest.mark.parametrize("name", ["a,b", "a b", "a;b", "", "a\r"])
 def test_a_malformed_name_is_not_gone(name):
-    for verb, forms in repeat.NAMES.items():
-        for parameter in forms:
+    for verb in PARAMETERS:
+        for parameter, form in command_of(verb).marked(repeat.NameForm).items():
             if (verb, parameter) == ("snapshot unschedule", "names") and name:
                 continue  # it takes a list
             with pytest.raises(InvalidError, match="not a valid name"):
-                repeat.check_names(verb, {parameter: [name]})
+                form.check([name])
 
 
 def test_the_names_of_join_tokens_and_of_enrolled_keys_are_well_formed():
-    repeat.check_names("key revoke", {"names": [token_name("17.ab.by-init"), "node:a.example"]})
+    form = command_of("key revoke").marked(repeat.NameForm)["names"]
+    form.check([token_name("17.ab.by-init"), "node:a.example"])
 
 
 def test_what_is_unfinished_resumes_only_if_it_is_the_same():
