@@ -37,7 +37,7 @@ def main(arguments: list[str] | None = None) -> int:
             output.error(InvalidError(f"'{shown}' is not UTF-8.", "Write it in UTF-8."))
             return _WRONG_COMMAND_LINE
     try:
-        # With --json it is ours to say what is wrong with the command line.
+        # With --json, this function reports a wrong command line, because Typer prints no JSON.
         code = tree.app(given, prog_name=PROGRAM, standalone_mode=not output.as_json)
         return code if isinstance(code, int) else 0
     except TyperException as error:

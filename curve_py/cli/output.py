@@ -75,7 +75,7 @@ class Output:
         self.as_json, self._wide = as_json, wide
         self._has_table = False
         for stream in ("stdout", "stderr"):
-            if getattr(sys, stream) is None:  # closed by the caller, who wants nothing
+            if getattr(sys, stream) is None:  # the caller has closed it, and wants no output
                 setattr(sys, stream, open(os.devnull, "w"))  # noqa: SIM115
 
     def result(self, data: Mapping[str, Any], *sentences: str) -> None:
@@ -107,7 +107,11 @@ class Output:
         width = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
         cells = [[printable(str(cell)) for cell in row] for row in rows]
         lines = table_lines(columns, cells, width, wide=self._wide or width is None)
-        self.result(data, *[""] * self._has_table, *[title] * bool(title), *lines)
+        if self._has_table:
+            self.result(data, "")  # an empty line separates two tables
+        if title:
+            self.result(data, title)
+        self.result(data, *lines)
         self._has_table = True
 
     @contextlib.contextmanager
@@ -141,11 +145,11 @@ class Output:
             raise InvalidError("Nothing was changed.", "Answer y, or add --yes.")
 
     def pause(self, seconds: float) -> None:
-        """Between two results of a verb that goes on. Raises BrokenPipeError as soon as nobody can
-        read them any more.
+        """Waits between two results of a verb that keeps running. Raises BrokenPipeError as soon as
+        the reader of standard output has gone.
         """
         reader = select.poll()
-        reader.register(sys.stdout.fileno(), 0)  # what is wrong with it is told unasked
+        reader.register(sys.stdout.fileno(), 0)  # poll reports a closed pipe with any mask
         if reader.poll(1000 * seconds):
             raise BrokenPipeError
 
@@ -157,7 +161,7 @@ class Output:
                 fields = {"kind": str(error.kind), "message": error.message, "remedy": error.remedy}
                 print(_json_text({"error": fields}))
             sys.stdout.flush()
-        except OSError:  # a full disk: the end of the process would try again
+        except OSError:  # the disk is full, and Python would flush again at exit
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         for sentence in filter(None, (error.message, error.remedy)):
             self.warn(f"{PROGRAM}: {sentence}")

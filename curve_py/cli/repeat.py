@@ -52,11 +52,11 @@ SNAPSHOT = NameForm(f"{NAME.pattern}@{NAME.pattern}", "A snapshot or a backup is
 VOLUME_OR_SNAPSHOT = NameForm(f"{NAME.pattern}(@{NAME.pattern})?")
 NODE = NameForm(r"[^\s,;]+")
 
-# By the name of a trait: what it is, and what the command asks for. None asks for nothing.
+# Maps the name of a trait to its present and its wanted value. A wanted None matches any value.
 Traits = Mapping[str, tuple[object, object]]
 
 _Thing = TypeVar("_Thing")
-# The parameters on the command line. None: it has no --if-needed.
+# The parameters on the command line, or None if --if-needed is not among them.
 _GIVEN: ContextVar[Set[str] | None] = ContextVar("given", default=None)
 
 
@@ -111,7 +111,7 @@ def create(
                 raise
     check_same(called, traits(found), remedy)
     if is_unfinished(found):
-        with contextlib.suppress(ExistsError):  # it goes on by itself
+        with contextlib.suppress(ExistsError):  # the cluster is finishing it already
             return make(), True
     return found, False
 

@@ -26,7 +26,7 @@ def sizes(present_bytes: int, wanted_bytes: int | None) -> Pair:
 
 
 def places(cluster: Cluster, present: str, wanted: str | None) -> Pair:
-    """Of two repositories or objects, each of which is a name, a URL or a path.
+    """Compares two repositories or objects, each of which is a name, a URL or a path.
 
     The cluster has stored `present` with its endpoint. That of `wanted` may be in the AWS settings.
     """

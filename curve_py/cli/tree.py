@@ -18,7 +18,7 @@ from curve_py.cli.output import PROGRAM, Output
 
 
 class _Group(typer.core.TyperGroup):
-    """Its verbs, by name: where `run` is, below curve_py.cli."""
+    """`verbs` maps the name of each verb to the module of its `run`, below curve_py.cli."""
 
     verbs: ClassVar[dict[str, str]] = {}
     # The commands under each heading of the help.
@@ -35,7 +35,7 @@ class _Group(typer.core.TyperGroup):
                 return self._listed(cmd_name)
             self._load(cmd_name)
         elif cmd_name not in self.commands:
-            for name in self.verbs:  # so that one that was meant is found
+            for name in self.verbs:  # so that Typer can suggest a similar name
                 self.commands.setdefault(name, typer.core.TyperCommand(name))
         return self.commands.get(cmd_name)
 

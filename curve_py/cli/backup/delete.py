@@ -53,6 +53,12 @@ def run(
                 if output.asks(yes=yes) and name not in exact_names:
                     raise NotFoundError(f"There is no backup '{name}' in {url}.")
                 deleted_bytes = catalog.delete(exact_names.get(name, name), force=force)
+                lines = [
+                    f"Backup '{name}' is deleted from {url}, with {format_size(deleted_bytes)} of "
+                    "data that no other backup uses."
+                ]
+                if catalog.keeps_versions:
+                    lines.append(KEEPS_VERSIONS)
                 output.result(
                     {
                         "deleted": name,
@@ -60,9 +66,7 @@ def run(
                         "keeps_versions": catalog.keeps_versions,
                         "changed": True,
                     },
-                    f"Backup '{name}' is deleted from {url}, with {format_size(deleted_bytes)} of "
-                    "data that no other backup uses.",
-                    *[KEEPS_VERSIONS] * catalog.keeps_versions,
+                    *lines,
                 )
 
     for_each(names, delete, as_json=json)

@@ -56,10 +56,15 @@ def run(
             page = BackupPage(tuple(catalog.list(volume)), None)
     is_shared = len({each.cluster_id for each in page.backups} - {""}) > 1
 
-    def writer(backup: BackupInfo) -> str:
+    def state_text(backup: BackupInfo) -> str:
+        text = backup.state
+        if backup.encrypted:
+            text += ", encrypted"
+        if backup.copied_at_ms:
+            text += ", by a copy"
         if is_shared and backup.cluster_id:
-            return f", of {backup.cluster_name} ({backup.cluster_id[:8]})"
-        return ""
+            text += f", of {backup.cluster_name} ({backup.cluster_id[:8]})"
+        return text
 
     output.table(
         asdict(page),
@@ -68,10 +73,7 @@ def run(
             (
                 each.name,
                 time_text(each.taken_at_ms),
-                each.state
-                + ", encrypted" * each.encrypted
-                + ", by a copy" * bool(each.copied_at_ms)
-                + writer(each),
+                state_text(each),
                 *map(format_size, (each.size_bytes, each.data_bytes, each.stored_bytes)),
             )
             for each in page.backups

@@ -111,11 +111,13 @@ def needless_key(backup: str) -> str:
 
 
 def order_lines(found: BackupOrders) -> list[str]:
-    lines = [
-        f"  {each.title}{each.url and ', to '}{each.url}: {'paused' if each.paused else 'goes on'}"
-        for each in found.orders
-    ]
-    return lines + [f"  and {found.omitted_count} more"] * bool(found.omitted_count)
+    lines = []
+    for order in found.orders:
+        target = f", to {order.url}" if order.url else ""
+        lines.append(f"  {order.title}{target}: {'paused' if order.paused else 'goes on'}")
+    if found.omitted_count:
+        lines.append(f"  and {found.omitted_count} more")
+    return lines
 
 
 @contextlib.contextmanager

@@ -153,7 +153,7 @@ def run(
             remarks = inheritance.sentence("restore"), _labels_line(volume)
             report_load(cluster, volume, output, *remarks, wait=wait, changed=changed)
         return
-    from curve_py.backup.catalog import BackupCatalog  # the import would delay a volume
+    from curve_py.backup.catalog import BackupCatalog  # only a file needs this slow import
 
     with reachable_cluster(dir) as witness, output.progress(of_bytes=True) as show:
         backup, notes = choose(witness)

@@ -16,7 +16,7 @@ from curve_py.errors import UnavailableError
 
 
 class Names:
-    """Of one directory."""
+    """The names that one cluster directory gives to its chunkservers."""
 
     def __init__(self, directory: ClusterDirectory) -> None:
         known = directory.load().chunkservers if directory.exists else []
@@ -37,12 +37,12 @@ class Names:
         return self._address.sub(lambda found: f"{self._names[found[1]]} ({found[1]})", text)
 
     def fields(self, chunkserver: ChunkserverInfo) -> dict[str, Any]:
-        """For JSON."""
+        """The chunkserver's JSON object, with its name."""
         return {"name": self.of(chunkserver), **asdict(chunkserver)}
 
 
 def check_attachable(directory: ClusterDirectory, volume: str) -> None:
-    """Raises UnavailableError that names the chunkservers without which the volume cannot be."""
+    """Raises UnavailableError, which names the chunkservers that the volume needs and lacks."""
     try:
         with Cluster.connect(directory.path) as cluster:
             cluster.volumes().check_attachable(volume)

@@ -71,7 +71,7 @@ def run(
             look = health.survey(DEFAULT_TIMEOUT_SECONDS, waits_for_elections=False)
             survey = calls.run(cluster.client, look)
     except UnavailableError:
-        if not (json or elsewhere):  # of an error there is one object
+        if not (json or elsewhere):  # with --json, the error must be the only object
             output.table({}, _COLUMNS, _rows(_services(directory, None)))
         raise
     report = with_lost_addresses(report)
@@ -127,8 +127,9 @@ def run(
 
 def _unusable(survey: Survey) -> str:
     more_bytes = sum(each.capacity_bytes for each in survey.stores) - survey.status.capacity_bytes
-    is_much = 100 * more_bytes > survey.status.capacity_bytes
-    return f"; unequal failure domains leave {format_size(more_bytes)} more unused" * is_much
+    if 100 * more_bytes <= survey.status.capacity_bytes:
+        return ""
+    return f"; unequal failure domains leave {format_size(more_bytes)} more unused"
 
 
 def _gateway_lines(listed: GatewayList | None) -> Iterator[str]:
@@ -256,7 +257,7 @@ def _share_server(directory: ClusterDirectory) -> list[dict[str, Any]]:
 
 
 def _agent(directory: ClusterDirectory) -> list[dict[str, Any]]:
-    """None when there never was one."""
+    """The node agent's entry in the list of services; none if no agent has ever run here."""
     agent = LocalAgent(directory)
     if not (state := agent.state):
         return []
@@ -275,7 +276,7 @@ def _agent(directory: ClusterDirectory) -> list[dict[str, Any]]:
 
 
 def _agent_version(agent: LocalAgent) -> str:
-    """Empty if the agent does not answer, or belongs to another user."""
+    """Returns nothing if the agent does not answer, or belongs to another user."""
     try:
         with AgentClient(agent.socket) as client:
             return client.list(seconds=_AGENT_SECONDS).version

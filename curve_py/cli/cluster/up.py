@@ -98,7 +98,7 @@ def run(
     for export in ended:
         output.note(f"Not exported any more; to export it again: {export.command}")
     if not foreground:
-        cluster.check_running()  # the others run, and are used; this says what does not
+        cluster.check_running()  # this names the services that failed; the others keep running
     output.result(
         {
             "directory": str(directory.path),
@@ -183,7 +183,7 @@ def _stay(cluster: LocalCluster, output: Output) -> None:
             for name in ended.keys() - known:
                 output.note(f"{ended[name].message} The others go on; `curve up` starts it again.")
             known = set(ended)
-            # Of those that there are now: another command may have added some.
+            # Count the services again, because another command may have added some.
             if len(ended) == len(service_names(cluster.directory.load())):  # by `curve down`, say
                 output.note("No service of the cluster runs any more.")
                 return

@@ -1,4 +1,4 @@
-"""curve copyset recover [COPYSET...]: what is left of a copyset goes on without its majority."""
+"""curve copyset recover [COPYSET...]: forces a copyset to go on without its lost majority."""
 
 from __future__ import annotations
 

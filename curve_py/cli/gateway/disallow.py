@@ -43,5 +43,6 @@ def run(
             volume, disallow=nqns, any_host=False if any_host else None
         )
     lines = [f"{nqn} has lost its access to '{volume}'." for nqn in nqns]
-    lines += [f"Only named hosts may connect to '{volume}'."] * any_host
+    if any_host:
+        lines.append(f"Only named hosts may connect to '{volume}'.")
     Output(json).result({"export": export_fields(export)}, *lines)

@@ -30,11 +30,11 @@ def run(
     rows = [
         ("volume", export.name),
         ("NQN", export.nqn),
-        ("size", format_size(export.size_bytes) + ", read-only" * export.read_only),
+        ("size", format_size(export.size_bytes) + (", read-only" if export.read_only else "")),
         ("state", state_text(export)),
         ("problem", export.problem),
         ("failovers", str(export.failovers)),
-        ("host", "any" * export.any_host),
+        ("host", "any" if export.any_host else ""),
         *(("host", _host_text(host)) for host in export.hosts),
     ]
     for path in export.paths:
@@ -48,11 +48,13 @@ def run(
 
 
 def _host_text(host: ExportHostInfo) -> str:
-    parts = (
-        host.nqn,
-        host.node_id and f"node {host.node_id}",
-        "read-only" * host.read_only,
-        "host key" * host.has_key,
-        "controller key" * host.has_controller_key,
-    )
+    parts = [host.nqn]
+    if host.node_id:
+        parts.append(f"node {host.node_id}")
+    if host.read_only:
+        parts.append("read-only")
+    if host.has_key:
+        parts.append("host key")
+    if host.has_controller_key:
+        parts.append("controller key")
     return ", ".join(filter(None, parts))

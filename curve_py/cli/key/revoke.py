@@ -75,4 +75,5 @@ def run(
 
 def _keys_made_by(valid: Iterable[KeyInfo], name: str) -> str:
     names = [key.name for key in valid if key.made_by == name and not key.expires_at_ms]
-    return ", ".join(names[:_NAMED_MAX]) + ", and more" * (len(names) > _NAMED_MAX)
+    text = ", ".join(names[:_NAMED_MAX])
+    return f"{text}, and more" if len(names) > _NAMED_MAX else text

@@ -31,5 +31,7 @@ def run(
     with Cluster.connect(dir) as cluster, following(output) as progress:
         mirror = cluster.mirrors().demote(name, wait=wait, progress=progress)
     what = "is a standby" if mirror.role == "standby" else "sends its final round"
-    advice = [command_text("Run `curve mirror promote {}` in the other cluster.", name)]
-    report(output, mirror, f"Mirror '{name}' {what}.", *advice * (mirror.peer_role != "primary"))
+    lines = [f"Mirror '{name}' {what}."]
+    if mirror.peer_role != "primary":
+        lines.append(command_text("Run `curve mirror promote {}` in the other cluster.", name))
+    report(output, mirror, *lines)

@@ -70,7 +70,9 @@ def run(
 
 
 def _to_follow(cluster: Cluster, url: str) -> list[str]:
-    """With --if-needed also the present standbys, which then get the options and credentials."""
+    """The names of the mirrors to follow. With --if-needed they include the present standbys,
+    which then get the options and credentials.
+    """
     names = set(cluster.mirrors().offered(url))
     for known in cluster.mirrors().list():
         if known.name in names and repeat.if_needed():

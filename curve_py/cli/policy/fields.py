@@ -104,7 +104,7 @@ def times_text(policy: PolicyInfo) -> str:
 
 
 def moment_text(at_ms: int) -> str:
-    """With this machine's zone, which need not be the policy's."""
+    """The time in this machine's zone, which need not be the policy's."""
     return time.strftime("%Y-%m-%d %H:%M %Z", time.localtime(at_ms / 1000)) if at_ms else "-"
 
 
@@ -131,8 +131,9 @@ def policy_lines(policy: PolicyInfo) -> list[str]:
         "managed by": policy.managed_by,
     }
     count = policy.volume_count
+    noun = "volume" if count == 1 else "volumes"
     return [
-        f"Policy '{policy.name}' covers {count:,} volume{'s' * (count != 1)} now.",
+        f"Policy '{policy.name}' covers {count:,} {noun} now.",
         *(f"  {name:<10}  {value}" for name, value in facts.items() if value),
         *(trouble_text(policy.name, each) for each in policy.troubles),
     ]

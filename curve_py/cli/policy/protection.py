@@ -63,5 +63,5 @@ def _age(at_ms: int) -> str:
 def _protectors(row: VolumeProtection) -> str:
     names = [*(f"policy {e}" for e in row.policies), *(f"schedule {e}" for e in row.schedules)]
     if row.mirror:
-        names.append(f"mirror {row.mirror}{' (standby)' * row.is_standby}")
+        names.append(f"mirror {row.mirror}" + (" (standby)" if row.is_standby else ""))
     return ", ".join(names) or "-"

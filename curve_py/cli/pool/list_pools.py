@@ -55,5 +55,5 @@ def run(
 
 
 def _growth_note(pool: PoolInfo) -> str:
-    """An operator who chose the count is not told again and again that it is low."""
+    """Empty for a pool whose copyset count the operator has chosen, even if it is low."""
     return growth_sentence(pool) if pool.auto_grow or pool.copysets_forming else ""

@@ -25,8 +25,11 @@ CREDENTIALS_HELP = "Store your AWS credentials, or let each machine use its own.
 
 def report(output: Output, found: RepositoryInfo, **more: object) -> None:
     how = f"encrypted for {found.recipient}" if found.recipient else "not encrypted"
-    needs = ["the URL", *["the credentials"] * found.has_credentials]
-    needs += ["the private key"] * bool(found.recipient)
+    needs = ["the URL"]
+    if found.has_credentials:
+        needs.append("the credentials")
+    if found.recipient:
+        needs.append("the private key")
     lines = [
         f"Repository '{found.name}' is {found.url}, {how}.",
         f"To restore after a loss of the cluster, keep elsewhere: {', '.join(needs)}.",

@@ -80,7 +80,8 @@ def run(
         ("stripe-count", stripe_count, 1),
         ("pool", pool, ""),
     ):
-        words += [f"--{option}={value}"] * (value != default)
+        if value != default:
+            words.append(f"--{option}={value}")
 
     def traits(found: ShareInfo) -> repeat.Traits:
         volume = cluster.volumes().get(name)
@@ -130,7 +131,7 @@ def run(
 
 
 def _network(text: str) -> str:
-    """As the cluster stores it."""
+    """The network in the form in which the cluster stores it."""
     try:
         return str(ipaddress.ip_network(text, strict=False))
     except ValueError:

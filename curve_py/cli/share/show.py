@@ -56,7 +56,8 @@ def _properties(share: ShareInfo) -> Iterator[tuple[str, object]]:
     names = {each.directory_id: each.name for each in share.directories}
     for client in share.clients:
         parts = [f"node {client.node_id}" + (client.address and f" ({client.address})")]
-        parts += ["read-only"] * client.read_only
+        if client.read_only:
+            parts.append("read-only")
         if client.directory_id in names:
             parts.append(f"directory {names[client.directory_id]}")
         yield "client", ", ".join(parts)

@@ -56,4 +56,5 @@ def run(
             count, total_bytes = count + 1, total_bytes + length
         listing.finish({"snapshot": name, "base": base or "", "total_bytes": total_bytes})
     what = f"Changed since '{base}'" if base else "Allocated"
-    output.note(f"{what}: {format_size(total_bytes)} in {count} range{'s' * (count != 1)}.")
+    noun = "range" if count == 1 else "ranges"
+    output.note(f"{what}: {format_size(total_bytes)} in {count} {noun}.")

@@ -41,7 +41,7 @@ def freed_text(snapshot: SnapshotInfo) -> str:
 
 def plan_text(plan: BackupPlan) -> str:
     last = f"last at {time_text(plan.backed_up_at_ms)}" if plan.backed_up_at_ms else "none yet"
-    paused = f"PAUSED since the key '{plan.owner}' was revoked, " * plan.paused
+    paused = f"PAUSED since the key '{plan.owner}' was revoked, " if plan.paused else ""
     encrypted = "encrypted" if plan.recipient else "not encrypted"
     return f"to {plan.url} ({paused}{encrypted}, keeps {plan.keep}, {last})"
 

@@ -35,6 +35,7 @@ def run(
         if volume and not found and "@" not in volume:
             cluster.volumes().get(volume)  # a mistyped name is an error, not an empty list
     output = Output(json, wide)
+    wanted_text = "such snapshots" if volume or group or pool or label else "snapshots"
     output.table(
         {"snapshots": [snapshot_fields(snapshot) for snapshot in found]},
         ("name", "taken", "+#size", "#deleting frees", "+#clones", "notes"),
@@ -49,8 +50,7 @@ def run(
             )
             for snapshot in found
         ],
-        empty=f"There are no {'such ' * bool(volume or group or pool or label)}snapshots; "
-        "take one with `curve snapshot create VOLUME@NAME`.",
+        empty=f"There are no {wanted_text}; take one with `curve snapshot create VOLUME@NAME`.",
     )
     for name in () if json else sorted({each.pool for each in found if each.volume_deleted}):
         hint = "`curve pool show {}` says what the snapshots of a deleted volume free together."

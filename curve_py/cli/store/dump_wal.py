@@ -45,7 +45,7 @@ def run(
             for line in lines:
                 print(_sentence(json_module.loads(line)))
         finally:
-            for _ in lines:  # the other side ends only when all of it is taken
+            for _ in lines:  # the writing thread ends only when all lines are read
                 pass
             thread.join()
     if failure:

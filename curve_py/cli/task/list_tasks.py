@@ -22,7 +22,7 @@ from curve_py.errors import UnavailableError
 from curve_py.parsing.sizes import format_size
 from curve_py.records.replicas import TaskInfo, TaskList
 
-_SHOWN_MAX = 10  # of decisions and of ended moves, for people; JSON has all
+_SHOWN_MAX = 10  # The text lists so many decisions and ended moves. JSON has all.
 _FOLLOW_SECONDS = 1.0
 _ENDED = ("done", "cancelled")
 
@@ -73,7 +73,7 @@ def _row(task: TaskInfo) -> tuple[str, ...]:
 
 def _why(task: TaskInfo) -> str:
     why = task.cancelled or task.why
-    held_up = task.waits_for and task.step != "fill"  # filling is waited for anyway
+    held_up = task.waits_for and task.step != "fill"  # a backfill always waits
     return f"{why} (waits: {task.waits_for})" if held_up else why
 
 
@@ -95,12 +95,12 @@ def _clock(at_ms: int) -> str:
 
 
 def _follow(cluster: Cluster, output: Output, names: Names) -> None:
-    """With JSON one object per line, whenever it has changed."""
+    """Prints each change of the tasks. With --json, each line is one object with all of them."""
     before: TaskList | None = None
     while True:
         try:
             tasks = cluster.tasks()
-        except UnavailableError as error:  # the metaservers elect: it goes on with the next one
+        except UnavailableError as error:  # the metaservers may be electing a leader
             output.note(str(error))
             output.pause(_FOLLOW_SECONDS)
             continue
@@ -112,7 +112,7 @@ def _follow(cluster: Cluster, output: Output, names: Names) -> None:
 
 
 def _news(before: TaskList | None, tasks: TaskList) -> Iterator[str]:
-    """What `tasks` says that `before` did not, oldest first."""
+    """A line for each change between `before` and `tasks`, oldest first."""
     known_ended = {task.task_id for task in before.ended} if before else set()
     known_passes = {record.at_ms for record in before.passes} if before else set()
     lines = [

@@ -41,9 +41,10 @@ def chosen_volumes(
             )
         if len(found) > 1:
             ids = ", ".join(str(each.volume_id) for each in found[:_NAMED_MAX])
+            if len(found) > _NAMED_MAX:
+                ids += ", ..."
             raise ConflictError(
-                f"{len(found)} volumes in the trash had the name '{wanted}'. Their ids are "
-                f"{ids}{', ...' * (len(found) > _NAMED_MAX)}.",
+                f"{len(found)} volumes in the trash had the name '{wanted}'. Their ids are {ids}.",
                 "Choose one with --id. See: curve trash list",
             )
         chosen += found
@@ -51,9 +52,9 @@ def chosen_volumes(
 
 
 def check_not_only_trashed(cluster: Cluster, name: str) -> None:
-    """For --skip-trash with --if-needed, to which a volume in the trash is not gone.
+    """With --skip-trash and --if-needed, a volume in the trash does not count as gone.
 
-    That one may be an earlier volume of this name, so only the user may choose to purge it.
+    It may be an earlier volume of this name, so only the user may choose to purge it.
     """
     if not repeat.if_needed():
         return

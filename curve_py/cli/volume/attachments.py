@@ -75,7 +75,7 @@ def run(
 
 def _attached_snapshots(cluster: Cluster) -> list[VolumeInfo]:
     found = []
-    with contextlib.suppress(ForbiddenError):  # a node's key
+    with contextlib.suppress(ForbiddenError):  # a node's key may not ask for this
         for snapshot in cluster.snapshots().list(only_attached=True):
             with contextlib.suppress(NotFoundError):  # deleted meanwhile
                 found.append(cluster.volumes().get(snapshot.name))
@@ -86,6 +86,7 @@ def _shown(device: pb.Device | None) -> str:
     if device is None:
         return ""
     if device.state == pb.DEVICE_STATE_SERVING:
-        return device.device + f" ({device.persistent_link})" * bool(device.persistent_link)
+        link = device.persistent_link
+        return f"{device.device} ({link})" if link else device.device
     state = "lost" if device.state == pb.DEVICE_STATE_LOST else "starting"
     return f"{device.device or 'gone'} ({state})"

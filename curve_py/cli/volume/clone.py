@@ -50,15 +50,10 @@ def run(
         find = partial(cluster.volumes().get, name)
         volume, changed = repeat.create(called, make, find, traits, remedy=origins.REMEDY)
         inherited = inheritance_lines(cluster, source, volume) if changed else []
-    repeat.report(
-        output,
-        called,
-        changed,
-        {"volume": volume_fields(volume)},
-        f"{'Share' if volume.is_share else 'Volume'} '{volume.name}' of "
-        f"{size_text(volume.size_bytes)} is cloned from '{source}'.",
-        *[command_text("It loads in the background: curve task wait {}", volume.load_id)]
-        * bool(volume.load_id),
-        *(rounding_lines(size, volume.size_bytes, volume.sector_bytes) if size else ()),
-        *inherited,
-    )
+    kind = "Share" if volume.is_share else "Volume"
+    lines = [f"{kind} '{volume.name}' of {size_text(volume.size_bytes)} is cloned from '{source}'."]
+    if volume.load_id:
+        lines.append(command_text("It loads in the background: curve task wait {}", volume.load_id))
+    if size:
+        lines += rounding_lines(size, volume.size_bytes, volume.sector_bytes)
+    repeat.report(output, called, changed, {"volume": volume_fields(volume)}, *lines, *inherited)

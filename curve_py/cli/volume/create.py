@@ -81,12 +81,8 @@ def run(
             sector_size=sector_size,
         )
         volume, changed = repeat.create(called, make, partial(cluster.volumes().get, name), traits)
-    repeat.report(
-        Output(json),
-        called,
-        changed,
-        {"volume": volume_fields(volume)},
-        f"Volume '{volume.name}' of {size_text(volume.size_bytes)} is made.",
-        *[HEADER_LINE] * encrypted,
-        *rounding_lines(size, volume.size_bytes - header_bytes, volume.sector_bytes),
-    )
+    lines = [f"Volume '{volume.name}' of {size_text(volume.size_bytes)} is made."]
+    if encrypted:
+        lines.append(HEADER_LINE)
+    lines += rounding_lines(size, volume.size_bytes - header_bytes, volume.sector_bytes)
+    repeat.report(Output(json), called, changed, {"volume": volume_fields(volume)}, *lines)

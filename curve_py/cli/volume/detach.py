@@ -64,14 +64,14 @@ def _detach(directory: ClusterDirectory, name: str, force: bool) -> None:
     if local.is_running:
         with local.client("volume", "detach", name, *options) as agent:
             found |= agent.detach(volume_name=name, force=force)
-    if force:  # only now, because closing a mapping may wait for the device's I/O
+    if force:  # after the detach, because closing a mapping may wait for the device's I/O
         found |= encryption.close(uuid, force=True)
     if not found:
         raise NotFoundError(
             f"Volume '{name}' has no device on this machine.",
             command_text(
-                "`curve volume attachments` names who has it; what nobody uses any more is ended "
-                "by: curve volume detach {} --attachment ID",
+                "`curve volume attachments` lists its attachments. End an unused one "
+                "with: curve volume detach {} --attachment ID",
                 name,
             ),
         )
@@ -84,6 +84,6 @@ def _end(cluster: Cluster, name: str, attachment: int, force: bool) -> None:
     )
     if not cluster.client.call("DetachVolume", request, FENCE_SECONDS).was_attached:
         raise NotFoundError(
-            f"Volume '{name}' has no attachment {attachment}; whoever had it is shut out.",
+            f"Volume '{name}' has no attachment {attachment}; any client that had it is fenced.",
             "See: curve volume attachments",
         )

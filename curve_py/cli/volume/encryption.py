@@ -97,14 +97,16 @@ def _is_unwritten(directory: ClusterDirectory, device: agent_pb2.Device) -> bool
 
 
 def uuid_to_close(directory: ClusterDirectory, name: str) -> str:
-    """The volume's UUID, even if its mappings have outlived the agent. "": no volume has any."""
+    """The volume's UUID, even if its mappings have outlived the agent. Returns "" if this machine
+    has no mapping of any volume.
+    """
     if not mappings.find_mappings():
         return ""
     local = LocalAgent(directory)
     if local.is_running:
         with local.client("volume", "detach", name) as agent:
             named = [each for each in agent.list().devices if each.volume_name == name]
-        if named:  # as for the agent, the later of two namesakes is meant
+        if named:  # of two volumes with this name, the agent also picks the later one
             return named[-1].volume_uuid
     return _look_up(directory, name).uuid
 

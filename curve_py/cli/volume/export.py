@@ -243,7 +243,9 @@ def _options_of(
     for option, path in (("--host-key", host_key), ("--controller-key", controller_key)):
         if path:
             words.append(f"{option}={expand_home(path).absolute()}")
-    return shlex.join(words + ["--raw"] * raw)
+    if raw:
+        words.append("--raw")
+    return shlex.join(words)
 
 
 def _how_to_connect(export: Export, key: bool, controller_key: bool) -> list[str]:

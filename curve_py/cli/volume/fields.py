@@ -42,7 +42,8 @@ def health_text(volume: VolumeInfo, condition: VolumeCondition) -> str:
 def used_text(condition: VolumeCondition) -> str:
     if condition.used_bytes is None:
         return "?"
-    return "~" * condition.is_estimate + format_size(condition.used_bytes)
+    text = format_size(condition.used_bytes)
+    return f"~{text}" if condition.is_estimate else text
 
 
 def volume_fields(volume: VolumeInfo) -> dict[str, Any]:

@@ -24,7 +24,9 @@ def inheritance_lines(cluster: Cluster, source_name: str, clone: VolumeInfo) -> 
 
 
 def _volume_of(cluster: Cluster, name: str) -> VolumeInfo | None:
-    """None for a snapshot whose volume is deleted, even if another volume has its name."""
+    """The named volume, or the volume of the named snapshot. Returns None if the snapshot's volume
+    is deleted, even if another volume has its name.
+    """
     if not is_snapshot_name(name):
         return cluster.volumes().get(name)
     snapshot = cluster.snapshots().get(name)
@@ -33,7 +35,7 @@ def _volume_of(cluster: Cluster, name: str) -> VolumeInfo | None:
 
 
 def _differences(source: VolumeInfo, clone: VolumeInfo) -> Iterator[str]:
-    own = restored_labels(source.labels, {})  # a user should not copy the CSI driver's
+    own = restored_labels(source.labels, {})  # without the labels of the CSI driver
     labels = {key: value for key, value in own.items() if key not in clone.labels}
     has = {each.name for each in clone.schedules}
     schedules = [each for each in source.schedules if each.name not in has]

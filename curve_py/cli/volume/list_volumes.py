@@ -13,9 +13,9 @@ from curve_py.cli.volume.fields import (
     used_text,
     volume_fields,
 )
-from curve_py.client import Cluster
+from curve_py.client import Cluster, VolumeInfo
 from curve_py.client.discovery.directory import ClusterDirectory
-from curve_py.local.exports.exports import Exports, export_fields
+from curve_py.local.exports.exports import Export, Exports, export_fields
 from curve_py.parsing.sizes import format_size
 
 _REQUEST_LABEL = "csi.request"  # Only the CSI driver reads it.
@@ -49,14 +49,13 @@ def run(
         ("name", "#size", "#used", "health", "pool", "attached", "+exported", "claim", "+labels"),
         [
             (
-                volume.name + " (share)" * volume.is_share + " (standby)" * volume.is_standby,
+                _name_text(volume),
                 format_size(volume.size_bytes),
                 used_text(conditions[volume.volume_id]),
                 health_text(volume, conditions[volume.volume_id]),
                 volume.pool,
                 ", ".join(str(a.mode) for a in volume.attachments) or "-",
-                ", ".join(f"{e.address}{' (fenced)' * e.fenced}" for e in by_volume[volume.name])
-                or "-",
+                ", ".join(map(_export_text, by_volume[volume.name])) or "-",
                 volume.labels.get(CLAIM_LABEL, "-"),
                 labels_text({k: v for k, v in volume.labels.items() if k != _REQUEST_LABEL}),
             )
@@ -66,3 +65,16 @@ def run(
         if pool or label
         else "There are no volumes; make one with `curve volume create NAME SIZE`.",
     )
+
+
+def _name_text(volume: VolumeInfo) -> str:
+    text = volume.name
+    if volume.is_share:
+        text += " (share)"
+    if volume.is_standby:
+        text += " (standby)"
+    return text
+
+
+def _export_text(export: Export) -> str:
+    return f"{export.address} (fenced)" if export.fenced else export.address

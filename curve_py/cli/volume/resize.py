@@ -43,10 +43,12 @@ def run(
         encryption.grow(
             ClusterDirectory(dir), name, str(size_bytes) if is_increment(size) else size
         )
-    Output(json).result(
-        {"volume": volume_fields(volume)},
-        f"Volume '{volume.name}' has {size_text(volume.size_bytes)} now.",
-        *[HEADER_LINE] * is_encrypted,
-        *[_ELSEWHERE] * (is_encrypted and len(volume.attachments) > is_open),
-        *rounding_lines(size, volume.size_bytes - header_bytes, volume.sector_bytes, before_bytes),
-    )
+    lines = [f"Volume '{volume.name}' has {size_text(volume.size_bytes)} now."]
+    if is_encrypted:
+        lines.append(HEADER_LINE)
+        attachments_here = 1 if is_open else 0
+        if len(volume.attachments) > attachments_here:
+            lines.append(_ELSEWHERE)
+    usable_bytes = volume.size_bytes - header_bytes
+    lines += rounding_lines(size, usable_bytes, volume.sector_bytes, before_bytes)
+    Output(json).result({"volume": volume_fields(volume)}, *lines)

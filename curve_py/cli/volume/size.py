@@ -30,8 +30,10 @@ def rounding_lines(
         size_bytes = size_bytes - before_bytes if before_bytes else parse_sector_size(given)
     if size_bytes == exact_size(given) or size_bytes % SECTOR_BYTES:
         return []
-    return [
+    lines = [
         f"{given.strip()} was rounded up to {size_bytes} bytes, "
-        f"a multiple of {format_size(SECTOR_BYTES)}.",
-        *[_NOT_EXACT] * (sector_bytes < SECTOR_BYTES and is_exact_size(parse_size(given))),
+        f"a multiple of {format_size(SECTOR_BYTES)}."
     ]
+    if sector_bytes < SECTOR_BYTES and is_exact_size(parse_size(given)):
+        lines.append(_NOT_EXACT)
+    return lines

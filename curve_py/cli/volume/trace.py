@@ -23,7 +23,7 @@ _WHAT = {
     "answer": "applied and answered",
     "total": "as the client sees it",
 }
-# As a write meets them; the parts of commit below it.
+# The stages in the order in which a write passes them. The parts of "commit" follow it.
 _ORDER = ("client", "network", "queue", "commit", "log", "follower", "answer", "total")
 
 
