@@ -1,4 +1,4 @@
-"""How a benchmark ends that is told to: in order, with nothing left that it has made or stopped."""
+"""Runs the child processes of a benchmark so that none is left, however the benchmark ends."""
 
 from __future__ import annotations
 
@@ -6,33 +6,11 @@ import contextlib
 import shlex
 import signal
 import subprocess
-import sys
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
+from curve_py.base.signals import ENDING_SIGNALS
 from curve_py.errors import ConfigError, CurveError, CurveTimeoutError
-
-_SIGNALS = (signal.SIGTERM, signal.SIGHUP)  # SIGHUP: its terminal, or the connection, is gone
-
-
-@contextlib.contextmanager
-def ended_in_order() -> Iterator[None]:
-    """Around a verb: these signals end it as an interrupt does. Main thread."""
-
-    def end(number: int, _: object) -> None:
-        for one in _SIGNALS:  # another one would end the cleaning up
-            signal.signal(one, signal.SIG_IGN)
-        sys.exit(128 + number)
-
-    before = {number: signal.getsignal(number) for number in _SIGNALS}
-    for number, handler in before.items():
-        if handler is not signal.SIG_IGN:  # as nohup has it
-            signal.signal(number, end)
-    try:
-        yield
-    finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)
 
 
 @contextlib.contextmanager
@@ -95,7 +73,7 @@ def _signals_put_off() -> Iterator[None]:
     came: list[int] = []
     before = {
         number: signal.signal(number, lambda number, _: came.append(number))
-        for number in (signal.SIGINT, *_SIGNALS)
+        for number in (signal.SIGINT, *ENDING_SIGNALS)
         if callable(signal.getsignal(number))
     }
     try:

@@ -8,8 +8,8 @@ import signal
 import sys
 import time
 
+from curve_py.base.signals import ended_in_order
 from curve_py.bench import fio
-from curve_py.bench.ending import ended_in_order
 from curve_py.bench.network import delayed_network
 from curve_py.bench.suites import IoPath, Job
 from curve_py.bench.systems import CurveSystem

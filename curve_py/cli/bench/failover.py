@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from curve_py.bench.ending import ended_in_order
+from curve_py.base.signals import ended_in_order
 from curve_py.bench.failover import SCENARIOS, STORE_BYTES, Bench, figures
 from curve_py.bench.temporary import temporary_cluster
 from curve_py.bench.verdict import KEPT_WORDS

@@ -16,9 +16,9 @@ from typing import Annotated
 
 import typer
 
+from curve_py.base.signals import ended_in_order
 from curve_py.base.types import log_bytes
 from curve_py.bench import scenarios
-from curve_py.bench.ending import ended_in_order
 from curve_py.bench.floor import Floor
 from curve_py.bench.host import describe
 from curve_py.bench.html import write_html

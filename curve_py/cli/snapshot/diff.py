@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from curve_py.bench.ending import ended_in_order
+from curve_py.base.signals import ended_in_order
 from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output

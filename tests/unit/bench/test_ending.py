@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from curve_py.bench.ending import child_process, ended_in_order, run_program
+from curve_py.base.signals import ended_in_order
+from curve_py.bench.ending import child_process, run_program
 from curve_py.errors import ConfigError, CurveTimeoutError
 
 

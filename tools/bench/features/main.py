@@ -7,7 +7,7 @@ import sys
 
 import typer
 
-from curve_py.bench.ending import ended_in_order
+from curve_py.base.signals import ended_in_order
 from curve_py.cli.output import Output
 from curve_py.client.discovery.resolve import ENV_SECRET
 from curve_py.errors import CurveError
