@@ -19,6 +19,7 @@ from kube_operator.servers.progress import Move, NoRoomError
 from kube_operator.servers.snapshot import Fate, Snapshot
 
 CROWD_SECONDS = 1800.0  # without a free node, after which a store joins others on theirs
+_SCHEDULING_SECONDS = 120.0  # after which an heir without a node is offered further nodes
 _REMOVAL = "Its store is being removed."
 
 
@@ -76,7 +77,7 @@ def _leave_to_heir(seen: Snapshot, place: Place, fate: Fate) -> Move:
     heir = _heir_of(seen, place)
     has_waited = place.phase is Phase.LEAVING and place.since < seen.time - CROWD_SECONDS
     offered = seen.nodes_for_store(place, may_crowd=has_waited or bool(heir))
-    if heir and not heir.node and heir.notes[OFFERED_NODES].split() != offered:
+    if heir and not heir.node and _needs_new_offer(seen, place, heir, offered):
         start_over = Move("The free nodes have changed.", stops=[stop_one(Do.DISCARD, heir)])
         return _in_phase(seen, place, Phase.LEAVING, start_over)
     if offered and not heir:
@@ -104,6 +105,19 @@ def _leave_to_heir(seen: Snapshot, place: Place, fate: Fate) -> Move:
     stop = Stop(place.uid, [note, Step(Do.RESTART, heir)], freed=[place], serving=[heir])
     restart = Move("It restarts on the volume of its heir.", stops=[stop])
     return _in_phase(seen, place, Phase.VACATED, restart)
+
+
+def _needs_new_offer(seen: Snapshot, place: Place, heir: Place, offered: Sequence[str]) -> bool:
+    """An heir that has no node yet starts over at once if one of its nodes no longer fits.
+
+    For further nodes it first gives the scheduler time. Otherwise two heirs could start over in
+    turn for ever, because each one frees a node that the other would like to have too.
+    """
+    own = set(heir.notes[OFFERED_NODES].split())
+    if not own.issubset(offered):
+        return True
+    has_waited = place.phase is Phase.COPYING and place.since < seen.time - _SCHEDULING_SECONDS
+    return has_waited and own != set(offered)
 
 
 def _heir_of(seen: Snapshot, place: Place) -> Place | None:

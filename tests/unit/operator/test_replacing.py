@@ -31,6 +31,7 @@ from kube_operator.servers.losses import overdue_nodes
 from kube_operator.servers.plan import Do, Plan
 from kube_operator.servers.planner import make_plan
 from kube_operator.servers.snapshot import Fate, Leader
+from kube_operator.servers.stores import leave
 from kube_operator.servers.timers import Timers
 
 SERVING, CORDONED = NodeState(machine="old"), NodeState(is_cordoned=True)
@@ -228,6 +229,17 @@ def test_a_new_node_takes_the_stores_of_only_one_old_node(scheduled_on):
     found = scene(places, a=DISRUPTED, b=DISRUPTED, new=SERVING)
     assert found.nodes_for_store(sibling) == ["new"]
     assert found.nodes_for_store(other) == []
+
+
+@pytest.mark.parametrize(
+    ("offer", "waited_seconds", "starts_over"),
+    [("b", 10, False), ("b", 600, True), ("b c", 600, False), ("b gone", 10, True)],
+)
+def test_an_heir_without_a_node_starts_over_only_for_a_reason(offer, waited_seconds, starts_over):
+    old = place("a", "a1", {LEAVING: f"{Phase.COPYING} {NOW - waited_seconds:.0f}"})
+    heir = place("", "heir", {HEIR_OF: uid_of("a1"), OFFERED_NODES: offer})
+    seen = replace(scene([old, heir], a=DISRUPTED, b=SERVING, c=SERVING), time=NOW)
+    assert bool(leave(seen, old, Fate.LEAVES).stops) == starts_over
 
 
 @pytest.mark.parametrize(

@@ -20,6 +20,7 @@ from kube_operator.servers.snapshot import Snapshot
 
 SEEDS = [int(each) for each in os.environ.get("OPERATOR_SEEDS", "").split()] or [
     *range(20),
+    106,
     131,
     674,
     873,
