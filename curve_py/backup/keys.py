@@ -2,7 +2,10 @@
 
 A user's key need not reach the cluster. Each chain of backups has its own *data key*, which is
 stored in the repository, encrypted for the user's public key. Backing up needs only public keys. A
-restore decrypts the data key on the user's machine, and gives the cluster only that. Any thread.
+restore decrypts the data key on the user's machine, and gives the cluster only that.
+
+Any thread may call these functions. pyrage holds the GIL, so a process encrypts or decrypts on one
+processor at a time (docs/decisions/0001-dependencies.md).
 """
 
 from __future__ import annotations

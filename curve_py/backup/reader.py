@@ -16,7 +16,7 @@ from functools import lru_cache
 from itertools import chain
 from typing import NamedTuple
 
-from curve_py.backup import age, documents
+from curve_py.backup import documents
 from curve_py.backup.blocks import WINDOW_BYTES, Range
 from curve_py.backup.documents import SEGMENT_BYTES, SEGMENT_WINDOWS, Frame, Manifest
 from curve_py.backup.keys import Key, decrypt, parse_key
@@ -205,9 +205,7 @@ class BackupReader:
     def decode(self, frame: Frame, stored: bytes) -> bytes:
         key = self._backup.data_key(frame.pack)
         if self._data_key is not None:
-            plain = age.decrypt(stored, self._data_key.identities)
-            # pyrage reads any other kind of age file, or raises the error.
-            stored = plain or decrypt(stored, self._data_key, f"The object {key}")
+            stored = decrypt(stored, self._data_key, f"The object {key}")
         blocks = documents.decompress(stored, key, WINDOW_BYTES)
         if len(blocks) != frame.stored.bit_count() * BLOCK_BYTES:
             raise documents.corrupt(key)

@@ -17,7 +17,7 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from fractions import Fraction
 
-from curve_py.backup import age, chains, documents
+from curve_py.backup import chains, documents
 from curve_py.backup.blocks import WINDOW_BYTES, ZERO_BLOCK
 from curve_py.backup.changes import Changes, Snapshot
 from curve_py.backup.documents import (
@@ -29,6 +29,7 @@ from curve_py.backup.documents import (
     Manifest,
     Segment,
 )
+from curve_py.backup.keys import Key
 from curve_py.backup.layout import Backup
 from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.repository import Repository
@@ -180,7 +181,7 @@ class BackupWriter:
                 continue
             data = documents.compress(memoryview(buffer)[: stored.bit_count() * BLOCK_BYTES])
             if encryption := self._manifest.encryption:
-                data = age.encrypt(data, encryption.recipient)
+                data = Key(encryption.recipient).encrypt(data)
             sha256 = documents.checksum(data)
             frames.append(Frame(window, stored, stored, name, length, len(data), sha256))
             parts.append(data)

@@ -3,6 +3,7 @@
 The snapshots are held in memory, so that a test can act between any two steps of a backup.
 """
 
+import hashlib
 import os
 import shutil
 import tracemalloc
@@ -350,6 +351,15 @@ def test_stored_backups_of_format_1_still_open(tmp_path, kind):
         snapshot.blocks = {block: bytes([value]) * BLOCK for block, value in values.items()}
         history.check(snapshot, key)
         history.catalog.delete(snapshot.name)
+
+
+def test_an_encrypted_backup_of_0_6_0_still_opens(tmp_path):
+    """That release wrote its frames without pyrage. The first one has two chunks of age."""
+    shutil.unpack_archive(Path(__file__).with_name("backups-0.6.0.tar.xz"), tmp_path)
+    history = History(tmp_path / "encrypted")
+    snapshot = history.snapshot()
+    snapshot.blocks = {0: hashlib.shake_128(b"block").digest(BLOCK), FAR: bytes([4]) * BLOCK}
+    history.check(snapshot, read_key(tmp_path / "test.key"))
 
 
 def test_a_renamed_volume_keeps_its_chain(history):
