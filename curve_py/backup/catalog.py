@@ -48,10 +48,10 @@ class BackupInfo:
     name: str  # VOLUME@SNAPSHOT
     backup_id: str  # VOLUME@ID names it too
     state: str  # complete, incomplete, deleting; damaged: an object is missing or corrupt
-    size_bytes: int = 0  # of the volume
-    data_bytes: int = 0  # of its blocks that are not zero
-    stored_bytes: int = 0  # that it added to the repository
-    taken_at_ms: int = 0  # of the snapshot
+    size_bytes: int = 0  # the volume's size
+    data_bytes: int = 0  # the size of the volume's blocks that are not zero
+    stored_bytes: int = 0  # the bytes that this backup added to the repository
+    taken_at_ms: int = 0  # the time of the snapshot
     written_at_ms: int = 0
     base: str = ""  # the backup with which it shares unchanged blocks; it may be deleted
     encrypted: bool = False
@@ -60,7 +60,7 @@ class BackupInfo:
     of_share: bool = False
     labels: Mapping[str, str] = field(default_factory=dict)
     copied_at_ms: int = 0  # not 0: a copy of the cluster wrote it, which began at this time
-    cluster_id: str = ""  # of the cluster that wrote it; empty before version 0.7.0
+    cluster_id: str = ""  # the cluster that wrote the backup; empty before version 0.7.0
     cluster_name: str = ""
 
 

@@ -41,7 +41,8 @@ from curve_py.errors import (
 
 # The bounds of a search for a chain without a pointer, if nothing says that there is one.
 SEARCHED_BACKUPS_MAX, SEARCHED_MANIFESTS_MAX = 300, 8
-_TWIN_CHARACTERS_MAX = 111  # of a volume's name, so that its chain fits into a directory's name
+# A volume's name is limited so that its chain fits into a directory's name.
+_TWIN_CHARACTERS_MAX = 111
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,17 +51,18 @@ class Order:
 
     snapshot: Description
     bases: Mapping[str, str]  # by name, the identities of snapshots that it can be compared with
-    tag_key: bytes  # from the metaservers, which derive it from the cluster's secret
+    tag_key: bytes  # The metaservers derive this key from the cluster's secret.
     recipient: str = ""
     schedule: str = ""
     not_before_ms: int = 0  # a backup that was complete before this time does not count
-    copied_at_ms: int = 0  # of the cluster
-    damaged_ids: Collection[str] = ()  # of backups that may lack their mark
-    nonce_of: Callable[[str], int] = lambda _name: 0  # of a snapshot in `bases`
+    copied_at_ms: int = 0  # the time at which the cluster began as a copy, or 0
+    damaged_ids: Collection[str] = ()  # These damaged backups may lack their mark.
+    # This returns the nonce of a snapshot in `bases`.
+    nonce_of: Callable[[str], int] = lambda _name: 0
     cluster: Writer | None = None
 
     def present_name(self, name: str) -> str:
-        """Of the snapshot of an earlier backup, whose volume may have been renamed since."""
+        """Returns today's name of an earlier backup's snapshot, whose volume may be renamed."""
         return name and f"{self.snapshot.name.partition('@')[0]}@{name.partition('@')[2]}"
 
     def distrusts(self, backup: Backup) -> bool:

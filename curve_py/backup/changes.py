@@ -28,7 +28,7 @@ class Changes:
     snapshot: Snapshot
     size_bytes: int
     throttle: Throttle
-    base_id: int = 0  # of a snapshot; without one, all allocated blocks count
+    base_id: int = 0  # the base snapshot; without one, all allocated blocks count
     base_bytes: int = 0
 
     def candidates(self, first: int = 0) -> Iterator[int]:
@@ -43,7 +43,7 @@ class Changes:
                 yield from stretch
 
     def masks(self, number: int) -> dict[int, int]:
-        """By window, the blocks of one segment."""
+        """Returns the changed blocks of one segment, as a mask for each window."""
         self.throttle.admit()
         offset = number * SEGMENT_BYTES
         bitmap = self.sectors(offset, min(SEGMENT_BYTES, self.size_bytes - offset)).rstrip(b"\0")

@@ -43,7 +43,8 @@ class ClaimDocument(Document):
     restored_at_ms: int = 0
     every_seconds: int = 0
     written_at_ms: int = 0
-    unchanged_runs: dict[str, int] | None = None  # of other claims, by TOKEN@written_at_ms
+    # The number of runs in which each other claim has not changed, by TOKEN@written_at_ms.
+    unchanged_runs: dict[str, int] | None = None
 
     def has(self, item: Item) -> bool:
         is_early = item.written_at_ms is not None and item.written_at_ms <= self.all_until_ms
@@ -53,7 +54,7 @@ class ClaimDocument(Document):
 def read_claims(
     repository: Repository, folder: str, but: str = ""
 ) -> dict[str, ClaimDocument | None]:
-    """By token. None stands for a corrupt one."""
+    """Returns the claims by their tokens. None stands for a corrupt claim."""
     found: dict[str, ClaimDocument | None] = {}
     for key in repository.objects.keys(folder):
         if (match := _NAME.fullmatch(key.removeprefix(folder))) and match[1] != but:

@@ -24,7 +24,7 @@ SEGMENT_WINDOWS = 1024
 SEGMENT_BYTES = SEGMENT_WINDOWS * WINDOW_BYTES
 # A manifest takes about 125 bytes and 4 values for each segment with data.
 SEGMENTS_MAX = 128 * 1024
-SMALL_INDEX_FRAMES = 2 * SEGMENT_WINDOWS  # which take about 1 MiB of memory
+SMALL_INDEX_FRAMES = 2 * SEGMENT_WINDOWS  # So many frames take about 1 MiB of memory.
 DOCUMENT_BYTES_MAX = 24 * 1024**2  # decompressed
 _EXPANSION_MAX = 64  # Most of a large document is checksums, which compress to a half.
 _VALUES_MAX = 6 * SEGMENTS_MAX
@@ -120,7 +120,7 @@ class Frame(NamedTuple):
 
     window: Annotated[int, Field(ge=0, lt=SEGMENT_WINDOWS)]  # in the segment
     stored: _Mask  # the blocks in the frame
-    live: _Mask  # those of them that this backup uses
+    live: _Mask  # the stored blocks that this backup uses
     pack: _DataName
     offset: Annotated[int, Field(ge=0, le=_PACK_BYTES_MAX)]
     length: Annotated[int, Field(gt=0, le=2 * WINDOW_BYTES)]
@@ -142,9 +142,9 @@ class Index(Document):
 
 
 class Segment(NamedTuple):
-    name: _DataName  # of its index
+    name: _DataName  # the name of the segment's index
     sha256: str
-    blocks: _Count  # that are live
+    blocks: _Count  # the number of live blocks
 
     @property
     def has_small_index(self) -> bool:
@@ -218,22 +218,22 @@ class Writer(BaseModel):
 
 class Manifest(Document):
     snapshot: Description
-    schedule: str = ""  # that created the backup and will delete it
+    schedule: str = ""  # the schedule that created the backup and will delete it
     copied_at_ms: _Count = 0  # not 0: a copy of the cluster wrote it
     cluster: Writer | None = None  # versions before 0.7.0 record none
     base: str = ""  # the name of the backup whose objects it began with
-    base_identity: str = ""  # of that backup's snapshot
+    base_identity: str = ""  # the identity of that backup's snapshot
     encryption: Encryption | None = None
     written_at_ms: _Count = 0
-    read_bytes: _Count = 0  # from the snapshot
+    read_bytes: _Count = 0  # the bytes that were read from the snapshot
     stored_bytes: _Count = 0  # added to the repository
     # By number; the others read as zeros.
     segments: Annotated[dict[_Count, Segment], _FIRST_ERROR] = {}
     # Only while it is incomplete: it has the base's content from this window of the volume on.
     next_window: _Count | None = None
-    open_index: Index | None = None  # of the segment that is finished only in part
+    open_index: Index | None = None  # the index of a partly finished segment
 
     @property
     def data_bytes(self) -> int:
-        """Of the blocks that are not zero."""
+        """The total size of the blocks that are not zero."""
         return sum(segment.blocks for segment in self.segments.values()) * BLOCK_BYTES

@@ -72,7 +72,7 @@ def key_of(repository: Repository) -> str:
 
 
 def _record(repository: Repository, recipient: str) -> None:
-    """Of two writers that race, each then goes by the key that has stayed."""
+    """Records the key. If two writers race, both then use the key that stayed in the marker."""
     repository.check_present()
     if not repository.recipient:
         repository.write_marker(recipient)

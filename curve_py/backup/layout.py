@@ -40,8 +40,9 @@ class Backup:
         return f"{volume or self.volume}@{self.snapshot}"
 
     def named_as(self, recorded: str) -> Backup:
-        """With the name VOLUME@SNAPSHOT that its manifest has, if it lies in the directory of a
-        volume whose name differs only in case. Versions before 0.7.0 set no mark for that.
+        """Returns the backup under the name VOLUME@SNAPSHOT of its manifest, if it lies in the
+        directory of a volume whose name differs only in case. Versions before 0.7.0 set no mark for
+        that.
         """
         volume = recorded.partition("@")[0]
         if are_twins(volume, self.name.partition("@")[0]) and self.name.startswith(
@@ -86,7 +87,7 @@ class Backup:
 
     @property
     def readers(self) -> list[str]:
-        """Its marks (marks.py). That of a load is TIME@VOLUME."""
+        """The backup's marks (marks.py). The mark of a load is TIME@VOLUME."""
         return sorted(file.removeprefix(READER) for file in self.files if file.startswith(READER))
 
     @property

@@ -37,7 +37,9 @@ def link_among(files: Iterable[str]) -> Link | None:
 
 
 def chain_of(snapshot: Description) -> str:
-    """It outlasts renames. A cluster that is founded again repeats it for another volume."""
+    """Returns a chain name that outlasts renames. A cluster that is founded again repeats it for
+    another volume.
+    """
     return chain_of_volume(snapshot.volume_uuid)
 
 

@@ -35,7 +35,8 @@ class Location:
             return f"file://{quote(self.path)}"
         options = {key: getattr(self, key) for key in _OPTIONS}
         query = urlencode({key: value for key, value in options.items() if value}, safe=":/[]")
-        return f"s3://{self.bucket}/{quote(self.path)}".rstrip("/") + (query and f"?{query}")
+        url = f"s3://{self.bucket}/{quote(self.path)}".rstrip("/")
+        return f"{url}?{query}" if query else url
 
 
 def is_name(text: str) -> bool:
@@ -44,7 +45,7 @@ def is_name(text: str) -> bool:
 
 
 def absolute_location(text: str) -> Location:
-    """For a URL that another machine has sent. Raises InvalidError."""
+    """Parses a URL that another machine has sent. Raises InvalidError."""
     location = parse_location(text)
     if not location.bucket and not text.startswith(("/", "file:///")):
         raise InvalidError("The directory is not an absolute path.", "Write file:///DIRECTORY.")
@@ -66,8 +67,10 @@ def parse_location(text: str) -> Location:
         raise InvalidError("A file URL takes no options.", "Omit them, or write ? as %3F.")
     path = unquote(re.sub("^//(localhost(?=/))?", "", rest)) if is_file_url else text
     if not path.startswith(("/", ".", "~")):
-        more = " Only a running cluster knows the names of its repositories." * is_name(text)
-        raise InvalidError(f"'{text}' names neither a bucket nor a directory.", _EXAMPLES + more)
+        remedy = _EXAMPLES
+        if is_name(text):
+            remedy += " Only a running cluster knows the names of its repositories."
+        raise InvalidError(f"'{text}' names neither a bucket nor a directory.", remedy)
     return Location("", os.path.abspath(expand_home(path)))
 
 

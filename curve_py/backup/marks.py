@@ -55,7 +55,7 @@ def marks_in(times: Times) -> dict[str, float]:
 def live_reader(
     objects: Objects, backup: Backup, times: Times, own: str, ended: Collection[str]
 ) -> str:
-    """For the deleter with the lease `own`: a reader that still needs the backup, or nothing."""
+    """Returns a reader that still needs the backup, or "". `own` is the deleter's lease."""
     marks = marks_in(times)
     for reader, written_at in sorted(marks.items()):
         purpose = purpose_of(reader)

@@ -32,7 +32,7 @@ _KEY = re.compile(
     r"(([0-9]{8}T[0-9]{6}\.[0-9]{3})Z(-scheduled)?)\.jsonl\.zst(\.age)?"
 )
 _CHOICES_MAX = 3
-_PIECE_BYTES = 1024  # which Zstandard can expand to 32 MiB
+_PIECE_BYTES = 1024  # Zstandard can expand such a piece to 32 MiB.
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -46,7 +46,7 @@ class MetadataBackupInfo:
 
     @property
     def directory(self) -> str:
-        """It tells apart even two clusters that were founded with the same id."""
+        """The directory tells apart even two clusters that were founded with the same id."""
         return self.object_key.rpartition("/")[0]
 
 

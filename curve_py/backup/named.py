@@ -18,7 +18,9 @@ AWS_VARIABLES = "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
 
 
 def renewal_remedy(how: str) -> str:
-    """For refused credentials that the cluster stores, which the AWS variables do not change."""
+    """Returns the remedy for refused credentials that the cluster stores. The AWS variables do not
+    change those.
+    """
     return f"If the S3 key has changed, {how}. Otherwise check its rights in the bucket."
 
 

@@ -84,7 +84,9 @@ def to_delete(repository: Repository, name: str, asker: Asker) -> Backup:
 
 
 def _complete(repository: Repository, volume: str, asker: Asker) -> list[_Candidate]:
-    """Those with this name, and those of the asker's volume under former names, oldest first."""
+    """Returns the complete backups with this volume name, and those of the asker's volume under
+    former names, oldest first.
+    """
     named = {each.place: each for each in repository.backups(volume)}
     listed = dict(named)
     if asker.volume_uuid:

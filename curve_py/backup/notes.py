@@ -61,7 +61,7 @@ class ClusterNotes:
         return news
 
     def incarnation(self, directory: str) -> str:
-        """What the cluster's loads write into their marks."""
+        """Returns the value that the cluster's loads write into their marks."""
         return self._get(directory).incarnation
 
     def _stale_readers(self, backup: Backup, noted: pb.BackupNotes) -> set[str]:

@@ -263,7 +263,9 @@ class InBucket:
                     yield found["Key"].removeprefix(self._root), found
 
     def exact_location(self) -> Location:
-        """With the region that a listing has shown, because a signed URL follows no redirect."""
+        """Returns the location with the region that a listing has shown, because a signed URL
+        follows no redirect.
+        """
         return replace(self.location, region=self._bucket.stated_region or self.location.region)
 
     def signed_url(self, action: str, key: str, continuation: str = "", after: str = "") -> str:
@@ -389,7 +391,7 @@ class _InDirectory:
     def keys(self, prefix: str, after: str = "") -> Iterator[str]:
         entries: list[str] = []
         with contextlib.suppress(NotFoundError), self._about(prefix) as path:
-            entries = sorted(prefix + each.name + "/" * each.is_dir() for each in os.scandir(path))
+            entries = sorted(prefix + _entry_name(each) for each in os.scandir(path))
         for key in entries:
             if key.endswith("/") and (key > after or after.startswith(key)):
                 yield from self.keys(key, after)
@@ -412,3 +414,7 @@ class _InDirectory:
 
     def entries(self, prefix: str) -> Iterator[tuple[str, int, str]]:
         return ((*each, STANDARD_CLASS) for each in self.sizes(prefix))
+
+
+def _entry_name(entry: os.DirEntry[str]) -> str:
+    return f"{entry.name}/" if entry.is_dir() else entry.name

@@ -27,7 +27,7 @@ _PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX = 0.1, 5.0
 
 @dataclass(slots=True)
 class Patience:
-    """For a source that has answered before. Blocks; several threads may share it."""
+    """Retries a source that has answered before. Blocks; several threads may share it."""
 
     tell: Callable[[str], None]  # gets each cause once
     stopped: threading.Event = field(default_factory=threading.Event)

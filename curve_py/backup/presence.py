@@ -22,7 +22,7 @@ from curve_py.backup.parallel import SMALL_THREADS, in_order
 from curve_py.backup.repository import Repository
 from curve_py.errors import CorruptError, NotFoundError
 
-_RANDOM_PACKS = 7  # of each class other than the standard one
+_RANDOM_PACKS = 7  # the sample size for each storage class but the standard one
 _LARGE_BYTES = 128 * 1024  # Amazon archives no smaller object by default
 _CLASSES_MAX = 256
 _SIZES_MAX = 2**32
@@ -31,7 +31,7 @@ _SIZES_MAX = 2**32
 class _Pack(NamedTuple):
     name: str
     segment: int
-    end: int  # of its last frame that the backup needs
+    end: int  # the end of the pack's last frame that the backup needs
 
 
 class _Listing:
@@ -57,8 +57,8 @@ class _Listing:
 
 @dataclass(slots=True)
 class _Sample:
-    """Of the packs of one class. Rules archive by age, so it has the oldest large one. Classes that
-    archive by the time of the last read need the random ones.
+    """A sample of the packs of one storage class. Rules archive by age, so it has the oldest large
+    pack. Classes that archive by the time of the last read need the random ones.
     """
 
     oldest: _Pack | None = None

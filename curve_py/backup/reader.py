@@ -43,7 +43,7 @@ class Step(NamedTuple):
 
     @property
     def offset(self) -> int:
-        """Of its first window."""
+        """The offset of the step's first window in the volume."""
         return self.offset_of(min(self.frames))
 
     @property

@@ -71,7 +71,8 @@ from curve_py.proto.transfer_pb2 import TransferSecrets
 
 _log = logging.getLogger(__name__)
 
-FULL_ERRORS = (NoSpaceError, HostExhaustedError)  # of a bucket, and of a directory
+# A full bucket raises the first error, and a full directory the second.
+FULL_ERRORS = (NoSpaceError, HostExhaustedError)
 
 _MARKER_BYTES_MAX = 64 * 1024
 _READS_MAX = 4
@@ -300,7 +301,7 @@ class Repository:
         return self.objects.spelling("backups/", directory)
 
     def directories(self, prefix: str) -> list[str]:
-        """Those to which the aliases or pointers below `prefix` lead."""
+        """Returns the directories to which the aliases or pointers below `prefix` lead."""
         names = (key.removeprefix(prefix) for key in self.patience(partial(self._listed, prefix)))
         valid = (name for name in names if re.fullmatch(NAME_PATTERN, name))
         return list(dict.fromkeys(map(self.spelling, valid)))
@@ -401,7 +402,7 @@ class Repository:
         return [backup, *filter(is_same, others)]
 
     def manifest(self, backup: Backup, file: str = "") -> Manifest:
-        """By default the newest one that the backup has."""
+        """Reads a manifest of the backup, by default its newest."""
         file = file or next((each for each in (COMPLETE, PROGRESS) if each in backup.files), BEGUN)
         return self.document(backup.key(file), Manifest)
 
@@ -414,7 +415,7 @@ class Repository:
         return self.document(backup.data_key(segment.name), Index, segment.sha256)
 
     def own_bytes(self, backup: Backup) -> int:
-        """Of the objects that the backup has written and that are still there."""
+        """Returns the size of the objects that the backup has written and that still exist."""
         return sum(size for _, size in self.objects.sizes(backup.data_key(f"{backup.backup_id}/")))
 
     # --- Marks ----------------------------------------------------------------------------------

@@ -73,9 +73,9 @@ def restore_request(
     call: Call | None = None,
     tell: Tell | None = None,
 ) -> meta_pb2.LoadVolumeRequest:
-    """For the backup `name`, or that volume's newest. The caller adds the new volume's name.
-    With `call` to the cluster, its own backups come first, and `tell` or the log learns if the
-    backup is another's.
+    """Builds the request to load the backup `name`, or that volume's newest. The caller adds the
+    new volume's name. With `call` to the cluster, its own backups come first, and `tell` or the log
+    learns if the backup is another cluster's.
     """
     repository, asker, tell = Repository(url, secrets), Asker.of(call, name), tell or _log.warning
     backup = to_restore(repository, name, asker, tell)

@@ -15,7 +15,8 @@ from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Repository, claims_prefix
 
 THOROUGH_RUNS = 32  # one in so many also frees what no expired backup has used
-_CHECKED_AT_EACH_END = 2  # of the claimed backups; each passes both ends in its life
+# So many claimed backups are checked at each end. Each passes both ends in its life.
+_CHECKED_AT_EACH_END = 2
 
 
 class Retention:

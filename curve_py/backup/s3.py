@@ -115,7 +115,7 @@ class Bucket:
         """With `sign`, no credentials are looked for."""
         self.location = location
         self.if_refused = f"Check the credentials ({AWS_VARIABLES}) and their rights in the bucket."
-        self.stated_region = ""  # in the answer to a listing
+        self.stated_region = ""  # the region in the answer to a listing
         self.secrets = TransferSecrets()
         given = secrets or self.secrets
         with self.errors():
@@ -173,7 +173,9 @@ class Bucket:
         self.client.meta.events.register("request-created.s3", redirect)
 
     def not_s3(self) -> UnavailableError:
-        """For a success that lacks what S3 puts into one, such as a proxy's maintenance page."""
+        """Returns the error for a successful answer that is not one of S3, such as a proxy's
+        maintenance page.
+        """
         return UnavailableError(
             f"The server of {self.location} does not answer as an S3 server does.",
             "Check the endpoint, and any proxy in front of the server.",

@@ -26,7 +26,7 @@ from curve_py.backup.parallel import in_order
 from curve_py.errors import CorruptError, NotFoundError
 
 _ANY_CONTENT = ""
-_NARROWING_READS = 2  # of backups: the deleted one, and the one before it
+_NARROWING_READS = 2  # These are the deleted backup and the one before it.
 
 
 class Backups(Protocol):

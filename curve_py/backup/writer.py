@@ -54,10 +54,11 @@ class _OpenSegment:
     """What the packs of one segment share."""
 
     number: int
-    index: Index  # as it is without them
+    index: Index  # the index before their changes
     pack_count: int = 0
     lock: threading.Lock = field(default_factory=threading.Lock)
-    changes: list[_Change] = field(default_factory=list)  # of the stored packs; under the lock
+    # The lock guards these changes of the stored packs.
+    changes: list[_Change] = field(default_factory=list)
     stored: Segment | None = None  # the result, unless the segment has become empty
     index_bytes: int = 0
 
@@ -69,7 +70,7 @@ class _Pack:
     segment: _OpenSegment
     change: _Change = field(default_factory=_Change)
     changed_bytes: int = 0
-    is_last: bool = False  # of its segment
+    is_last: bool = False  # the last pack of its segment
 
 
 def _is_small(pack: _Pack) -> bool:
@@ -134,7 +135,7 @@ class BackupWriter:
     # --- Planning -------------------------------------------------------------------------------
 
     def _changed(self, number: int) -> dict[int, int]:
-        """By window, the blocks of a segment that are yet to be copied."""
+        """Returns the blocks of a segment that are yet to be copied, as a mask for each window."""
         first = self._first_window - number * SEGMENT_WINDOWS
         return {w: mask for w, mask in self._changes.masks(number).items() if w >= first}
 

@@ -20,7 +20,7 @@ from curve_py.bench.ending import child_process
 from curve_py.errors import ConfigError, CurveError
 from curve_py.linux.distribution import install_remedy
 
-SAMPLES_PER_SECOND = 997  # of each processor
+SAMPLES_PER_SECOND = 997  # Each processor is sampled at this rate.
 _IDLE = re.compile(r"default_idle|cpuidle_enter|safe_halt|mwait_idle|acpi_idle|intel_idle")
 CLASSES = (
     (
@@ -104,7 +104,7 @@ def count(
 
 
 def classify(program: str, chain: list[tuple[int, str]]) -> str:
-    """Its class; "" for an idle processor."""
+    """Returns the class of a sample, or "" for an idle processor."""
     names = [name for _, name in chain]
     if names and _IDLE.search(names[0]):
         return ""

@@ -13,12 +13,12 @@ from curve_py.bench.suites import FLOOR, HIGHER_IS_BETTER
 
 _RATES = ("iops", "mib_per_second", "tps")
 _MEASURES = (*_RATES, "mean_us", "p99_us", "max_us", "processes_cpu_us_per_io")
-_ALIKE = 0.05  # however little the runs differ, or if there was only one
+_ALIKE = 0.05  # A smaller difference never counts, even if the runs agree or there was only one.
 
 
 def compare(first: Report, second: Report) -> list[dict[str, Any]]:
-    """Medians of the jobs that both have, by suite and name: of what tells most, and of all that
-    has a limit.
+    """Compares the medians of the jobs that both reports have. It takes the main measures, and
+    every measure that has a limit.
     """
     others = {(result.suite, result.name): result for result in second.results}
     rows = []

@@ -148,7 +148,7 @@ class Bench:
             os.kill(pid, scenario.signal)
         if scenario.signal == signal.SIGSTOP:
             time.sleep(_STOP_SECONDS - 0.02)
-            late.wake()  # what it asks waits in the stopped leader's socket
+            late.wake()  # Its read waits in the stopped leader's socket.
             time.sleep(0.02)
             os.kill(pid, signal.SIGCONT)
             time.sleep(_AFTER_STOP_SECONDS)
@@ -190,10 +190,9 @@ def chunkserver_pid(local: LocalCluster, data_address: str) -> int:
 
 
 def wait_caught_up(meta: MetaClient, reports: int = 3) -> None:
-    """Until every copyset has a leader, no replica is being filled or damaged, and each has what
-    was committed when the leader was first seen, so many times in a row. Others may go on writing.
-
-    Raises CurveTimeoutError, which says what is missing. Blocks.
+    """Waits until `reports` reports in a row show that every copyset has a leader, that no replica
+    is catching up or corrupt, and that each has what was committed when the leader was first seen.
+    Clients may go on writing. Raises CurveTimeoutError, which says what is missing.
     """
     committed: dict[int, int] = {}  # by copyset
     good = 0
@@ -227,7 +226,7 @@ def wait_preferred_leaders(meta: MetaClient, seconds: float, volume_id: int = 0)
 
 
 def _missing(copyset: pb.Copyset, committed: int) -> Iterator[str]:
-    """What keeps a copyset from being whole."""
+    """Yields each reason why the copyset has not caught up."""
     leader = copyset.leader_store_id
     if not leader:
         yield f"copyset {copyset.id} has no leader"
@@ -247,7 +246,7 @@ def _missing(copyset: pb.Copyset, committed: int) -> Iterator[str]:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """Which chunks of the volume one chunkserver leads, and who could be hit."""
+    """The chunks of the volume that one chunkserver leads, and the servers that a fault can hit."""
 
     chunks: tuple[int, ...]
     leader: str  # data address
@@ -285,7 +284,7 @@ class Plan:
         return {"leader": self.leader, "follower": self.follower}[kind]
 
     def offsets(self, count: int) -> list[int]:
-        """That many sectors, spread over the chunks."""
+        """Returns the offsets of `count` sectors, spread over the chunks."""
         per_chunk = -(-count // len(self.chunks))
         step = CHUNK_BYTES // per_chunk // SECTOR_BYTES * SECTOR_BYTES
         spread = [chunk * CHUNK_BYTES + n * step for chunk in self.chunks for n in range(per_chunk)]

@@ -21,9 +21,9 @@ from curve_py.bench.ending import child_process, run_program
 from curve_py.bench.suites import Job
 from curve_py.errors import CurveError, CurveTimeoutError, InternalError
 
-WINDOW_MS = 250  # of the figures over time
+WINDOW_MS = 250  # the length of each window of a time series
 _PERCENTILES = {"50.000000": "p50", "90.000000": "p90", "99.000000": "p99", "99.900000": "p999"}
-_SPARE_SECONDS = 180.0  # for starting, attaching and detaching
+_SPARE_SECONDS = 180.0  # fio gets this extra time to start, attach and detach.
 _OURS = {
     "thread": "1",  # one process: its time is the client's, and all of it ends with it
     "group_reporting": "1",
@@ -42,7 +42,7 @@ _OURS = {
 
 @dataclass(slots=True)
 class FioResult:
-    """Of one run. Times are nanoseconds since 1970."""
+    """The figures of one run. Times are nanoseconds since 1970."""
 
     measures: dict[str, float]
     directions: dict[str, dict[str, float]]  # read, write: the same for each alone
@@ -157,7 +157,7 @@ def _read(path: Path) -> str:
 
 
 def parse(output: str, iops_log: str = "", latency_log: str = "") -> FioResult:
-    """From fio's JSON (and words that it may print before) and its two logs."""
+    """Reads fio's JSON, which may follow other output, and its two logs."""
     try:
         document = json.loads(output[output.index("{") :])
         jobs = document["jobs"]

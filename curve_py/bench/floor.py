@@ -18,7 +18,9 @@ _FILL_SECONDS = 600.0
 
 
 def file_mib(operation: str, working_set_bytes: int) -> int:
-    """Of each of its files: a replica of the working set, or for the disk alone a share of it."""
+    """Returns the size of each of the floor's files. A file holds a replica of the working set, or
+    a share of it if only the disk is measured.
+    """
     files = FILES if operation in _DISK_ALONE else 1
     return max(-(-working_set_bytes // (files * 1024**2)), 16)
 
@@ -57,7 +59,7 @@ class Floor:
 
 
 def parse(output: str, share: float) -> tuple[dict[str, float], float, float]:
-    """From its JSON. `share` is applied to rates."""
+    """Reads the floor's JSON. Its rates are multiplied by `share`."""
     try:
         result = json.loads(output)
         measures = {key: float(result[key]) for key in _KEYS}

@@ -28,21 +28,23 @@ _SCHEDULER_CLOCK = 2
 
 @dataclass(slots=True)
 class Usage:
-    """Of one span."""
+    """The resources that the machine used in one span of time."""
 
     seconds: float = 0.0
-    cpu_seconds: float = 0.0  # of the whole machine
-    stolen_seconds: float = 0.0  # in which its processors had work, and the hypervisor ran others
+    cpu_seconds: float = 0.0  # the busy time of the whole machine
+    # In this time, its processors had work but the hypervisor ran other guests.
+    stolen_seconds: float = 0.0
     disk_bytes: float | None = None  # written to the block device; None: the kernel does not tell
     roles: dict[str, float] = field(default_factory=dict)  # processor seconds of processes
-    role_bytes: dict[str, float] = field(default_factory=dict)  # what they gave to the disk
+    # The bytes that those processes wrote to the disk.
+    role_bytes: dict[str, float] = field(default_factory=dict)
 
     def others(self) -> float:
         """Processors that were busy on average with nothing that is measured here."""
         return max(self.cpu_seconds - sum(self.roles.values()), 0.0) / self.seconds
 
     def stolen_percent(self) -> float:
-        """Of one processor."""
+        """The stolen time, in percent of one processor."""
         return 100 * self.stolen_seconds / self.seconds
 
 
@@ -69,7 +71,7 @@ def process_cpu_seconds(pid: int) -> float:
 
 
 def thread_cpu_seconds(pids: Iterable[int]) -> dict[int, float]:
-    """By thread id, for the threads that these processes have now."""
+    """Returns the CPU seconds of each thread that these processes have now, by thread id."""
     found = {}
     for pid in pids:
         with contextlib.suppress(OSError):

@@ -24,7 +24,7 @@ _MARK = struct.Struct("<QQ")  # slot, number
 
 
 class Target(Protocol):
-    """What of an open volume is used here; errors are CurveError."""
+    """The part of an open volume that the loads use. Its methods raise CurveError."""
 
     def read(self, offset: int, size: int, /) -> bytes: ...
 
@@ -67,7 +67,7 @@ class Ledger:
 
 @dataclass(slots=True)
 class Latencies:
-    """Of the I/Os of one load: monotonic start and duration, both in ns."""
+    """The monotonic start and the duration of each I/O of one load, both in ns."""
 
     samples: list[tuple[int, int]] = field(default_factory=list)
 

@@ -36,9 +36,9 @@ from curve_py.bench.suites import (
 from curve_py.bench.systems import System
 from curve_py.errors import UnsupportedError
 
-_BEFORE_SECONDS = 1.0  # what the machine does beside
+_BEFORE_SECONDS = 1.0  # The machine's background load is measured for this long.
 _WARM_SECONDS = 2.0
-_THREAD_SHARE_MIN = 0.05  # of the busiest thread; the report leaves out the idle ones
+_THREAD_SHARE_MIN = 0.05  # The report leaves out threads below this share of the busiest one.
 _FILE_SHARE = 8  # a job on a file uses an eighth of the volume
 Groups = dict[int, list[str]]  # the names of filled volumes, by their count
 ThreadTimes = dict[str, dict[int, float]]  # processor seconds by role and thread id
@@ -54,15 +54,15 @@ class Settings:
     drain: bool = True  # wait until the logs are empty
     budget: bool = False  # say where processor time goes
     limits: list[tuple[str, Limit]] = field(default_factory=list)  # given by the caller
-    path: IoPath = IoPath.ENGINE  # of every job that names no export
+    path: IoPath = IoPath.ENGINE  # the path of every job that names no export
     against: Path | None = None  # the checkout of another version
-    network: Network | None = None  # that has the hosts of the stores; None: loopback
+    network: Network | None = None  # The stores' hosts are in this network. None means loopback.
 
     def volume_of(self, suite: Suite) -> int:
         return self.volume_bytes or suite.volume_bytes
 
     def limits_for(self, name: str, own: Sequence[Limit]) -> list[Limit]:
-        """Those given for a job or scenario, in place of its own of the same figures."""
+        """Returns the limits of a job or scenario. A given limit overrides its own."""
         given = [limit for job, limit in self.limits if job == name]
         return [x for x in own if not any(x.same_figure(y) for y in given)] + given
 
@@ -73,7 +73,7 @@ class Side:
 
     system: System | None  # None for the local disk
     reach: Callable[[], contextlib.AbstractContextManager[fio.Fio]]  # entered for each run
-    size_bytes: int  # of each volume or file
+    size_bytes: int  # the size of each volume or file
 
     @staticmethod
     def of_volumes(
@@ -294,7 +294,7 @@ def _recorder(work: Path, settings: Settings) -> Recorder | None:
 
 
 def without_runs(suite: Suite, job: Job, settings: Settings) -> Result:
-    """Its limits are not kept."""
+    """Returns the result of a job that did not run, whose limits therefore count as not kept."""
     result = Result(suite.name, job.name, job.title, [])
     summarise(result, settings.limits_for(job.name, job.limits))
     return result
@@ -326,9 +326,9 @@ def _drained(
     left: float | None,
     cpu_us_per_io: float,
 ) -> dict[str, float]:
-    """What was left in the logs, and the bytes that the disk was given from the first I/O until
-    all is in its place. device: what the storage processes gave it, so that nobody else's writes
-    count; disk: all that arrived, which also has the file system's and everybody's.
+    """Measures what a run left in the WALs, and the bytes written from its first I/O to the end of
+    the flush. The measure `device` counts only the writes of the storage processes, and `disk`
+    counts all writes, including those of the file system and of other programs.
     """
     given = sum(whole.role_bytes.get(role, 0.0) for role in ("chunkserver", "osd"))
     found = {}

@@ -29,7 +29,7 @@ from curve_py.local.cluster import LocalCluster
 from curve_py.local.processes import Processes
 
 ROUND_TRIP_SECONDS_MAX = 0.05
-ROUTER = "198.18.0.1"  # of the range for benchmarks (RFC 2544)
+ROUTER = "198.18.0.1"  # RFC 2544 reserves this range for benchmarks.
 CLONE_NEWNET = 0x40000000
 _TUNSETIFF, _IFF_TUN_WITHOUT_HEADER = 0x400454CA, 0x1001
 # Large packets do for a delayed network what segmentation offload does for a real one.
@@ -144,7 +144,7 @@ class Network:
 
 
 def _enter_new_namespace() -> int:
-    """For the calling thread. Returns the namespace's device tun0."""
+    """Moves the calling thread into a new namespace, and returns that namespace's device tun0."""
     try:
         if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET):
             raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))

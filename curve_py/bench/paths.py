@@ -34,7 +34,9 @@ _ANSWER_SECONDS = 60.0
 
 
 def find_program(variable: str, candidates: Sequence[Path | str], what: str, remedy: str) -> Path:
-    """From the environment, else the first candidate that is there. Raises ConfigError."""
+    """Returns the program that `variable` names, or else the first candidate that exists. Raises
+    ConfigError.
+    """
     given = os.environ.get(variable)
     for candidate in [given] if given else candidates:
         found = shutil.which(str(candidate)) or (

@@ -64,7 +64,7 @@ class _Release(CurveSystem):
 
     @contextlib.contextmanager
     def volumes(self, count: int, size_bytes: int) -> Iterator[list[str]]:
-        """They are removed with the cluster."""
+        """Creates the volumes, which are removed with the cluster."""
         names = [f"bench-{next(self._numbers)}" for _ in range(count)]
         for name in names:
             self.curve("volume", "create", name, str(size_bytes))

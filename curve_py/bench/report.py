@@ -20,7 +20,7 @@ from curve_py.parsing.user_files import read_json
 
 VERSION = 1
 ERRORS = "errors"  # I/O errors and stale reads: one is too many, in whichever run it was
-_OTHER_CPU_PERCENT_MAX, _STOLEN_PERCENT_MAX = 25.0, 10.0  # of one processor
+_OTHER_CPU_PERCENT_MAX, _STOLEN_PERCENT_MAX = 25.0, 10.0  # Both are shares of one processor.
 
 
 @dataclass(slots=True)
@@ -69,7 +69,7 @@ class Report:
 
 
 def median(samples: Sequence[Sample], measure: str) -> float | None:
-    """Of the runs that have it; of errors the sum."""
+    """Returns the median over the runs that have this measure. Errors are summed instead."""
     values = [s.measures[measure] for s in samples if measure in s.measures]
     if not values:
         return None
@@ -77,7 +77,7 @@ def median(samples: Sequence[Sample], measure: str) -> float | None:
 
 
 def spread(samples: Sequence[Sample], measure: str) -> float | None:
-    """Most less least, over the median; 0 for one run."""
+    """Returns the range of the runs divided by their median, which is 0 for one run."""
     values = [s.measures[measure] for s in samples if measure in s.measures]
     middle = statistics.median(values) if values else 0.0
     return (max(values) - min(values)) / middle if middle else None
@@ -191,7 +191,7 @@ def _sample(content: dict[str, Any]) -> Sample:
 
 
 def format_measure(measure: str, value: float | None) -> str:
-    """With its unit: 12,345 IOPS; 1.23 ms."""
+    """Formats a value with its unit, such as 12,345 IOPS or 1.23 ms."""
     if value is None:
         return "-"
     if measure.endswith("_us") or "_us_" in measure:

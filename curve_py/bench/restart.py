@@ -65,8 +65,8 @@ def run(observer: Observer, settings: Settings) -> list[Sample]:
 
 
 def _wait_until_full(system: CurveSystem, writes_go_on: Callable[[], bool]) -> dict[str, float]:
-    """The figures of the log when it is full, as it is near the end of a pass only, or else when
-    the writes have ended.
+    """Waits until the WAL is full or the writes have ended, and returns the WAL's figures. The WAL
+    is full only near the end of a flush cycle.
     """
     capacity = sum(system.metrics("wal_capacity_bytes"))
     while True:

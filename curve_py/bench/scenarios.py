@@ -34,7 +34,7 @@ class Scenario:
     title: str
     run: Callable[[Observer, Settings], list[Sample] | Result]  # a Result if it has a baseline
     limits: Sequence[Limit]
-    measures: Sequence[str]  # what a limit may be for
+    measures: Sequence[str]  # the measures that can have a limit
     uses_fio: bool = False
 
 
@@ -184,13 +184,13 @@ def measure(step: str, observer: Observer, settings: Settings) -> Result:
 
 
 def left_out(step: str, observer: Observer, settings: Settings) -> Result:
-    """One that cannot be measured on the system that is measured."""
+    """Reports a scenario that cannot run on the given system, and returns its empty result."""
     observer.note(f"{_find(step).title}: not measured. It wants a cluster of its own.")
     return without_runs(step, settings)
 
 
 def without_runs(step: str, settings: Settings) -> Result:
-    """Its limits are not kept."""
+    """Returns the result of a scenario that did not run, whose limits count as not kept."""
     return _result(_find(step), [], settings)
 
 

@@ -65,7 +65,7 @@ def _once(observer: Observer, seconds: float) -> Sample:
 
 
 def _settled_plan(cluster: Cluster, volume_id: int) -> Plan:
-    """Once leaders have stayed where they are; the balance of a new cluster moves some."""
+    """Returns the plan once the leaders stay in place. A new cluster first moves some of them."""
     plan = Plan.of(cluster.client, volume_id)
     for _ in range(_SETTLE_TRIES):
         time.sleep(_SETTLE_SECONDS)

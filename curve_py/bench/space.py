@@ -13,18 +13,18 @@ _BESIDE_BYTES = 512 * _MIB  # metaservers, logs of services and of fio
 
 
 def volume_counts(suite: Suite) -> list[int]:
-    """Of each group of volumes that is filled, in this order: baselines first."""
+    """Returns the number of volumes in each group, in the order of filling: baselines first."""
     counts = sorted({1 if job.beside else job.volumes for job in suite.jobs})
     return counts + sorted({job.volumes for job in suite.jobs} - set(counts))
 
 
 def share(size_bytes: int, volumes: int) -> int:
-    """Of each of the volumes, in whole MiB."""
+    """Returns the size of each volume of a group, rounded down to whole MiB."""
     return max(size_bytes // volumes // _MIB, 1) * _MIB
 
 
 def store_bytes(suite: Suite, volume_bytes: int) -> int:
-    """Of each chunkserver, which has a replica of everything; `volume_bytes` of each group."""
+    """Returns the size of each store, which has a replica of every group of `volume_bytes`."""
     filled = sum(count * share(volume_bytes, count) for count in volume_counts(suite))
     least = suite.store_bytes if volume_bytes >= suite.volume_bytes else _STORE_BYTES_MIN
     return max(least, filled * 5 // 4)
@@ -44,7 +44,7 @@ def store_remarks(suite: Suite, volume_bytes: int) -> list[str]:
 
 
 def disk_bytes(suite: Suite, volume_bytes: int, with_floor: bool) -> int:
-    """Of a cluster for the suite, with its logs, and of the files of the floor."""
+    """Returns the disk space for the suite's cluster, its WALs and the files of the floor."""
     store = store_bytes(suite, volume_bytes)
     needed = CHUNKSERVERS * (store + max(suite.wal_bytes, log_bytes(store))) + _BESIDE_BYTES
     operations = {job.floor for job in suite.jobs if job.floor} if with_floor else ()

@@ -21,7 +21,7 @@ from curve_py.errors import InvalidError, NotFoundError
 from curve_py.parsing.sizes import format_size, parse_size
 from curve_py.parsing.user_files import decode_text
 
-FILE_BYTES_MAX = 1 << 20  # of a suite or list
+FILE_BYTES_MAX = 1 << 20  # the size limit of a suite or list
 LINES_MAX = 5000  # each job has a copy of the options before it
 SCENARIO = "scenario:"
 FLOOR, ENGINE, LOCAL, USED, RELEASE = "floor", "engine", "local", "used", "release"
@@ -29,7 +29,7 @@ SIDES = (FLOOR, ENGINE, LOCAL, USED, RELEASE)  # the baselines whose runs altern
 EXT4 = "ext4"  # a file in ext4 on the volume's device
 STOLEN, BACKFILLED = "stolen_percent", "backfilled_bytes"
 HIGHER_IS_BETTER = frozenset({"iops", "mib_per_second", "tps"})
-# Of a job; processor time also of each role of processes.
+# These are the measures of a job. CPU time is also measured for each role of processes.
 MEASURES = (
     "iops",
     "mib_per_second",
@@ -87,7 +87,7 @@ class Job:
     # engine: the same job on one volume, through the path of the whole run; local: on a local file
     beside: str = ""
     floor: str = ""  # operation of the floor; "" none
-    floor_share: float = 1.0  # of the floor's rate
+    floor_share: float = 1.0  # The floor's rate is multiplied by this.
     floor_seconds: float | None = None
 
     @property
@@ -110,7 +110,7 @@ class Job:
 
     @property
     def sides(self) -> list[str]:
-        """What runs beside it."""
+        """The baselines that run beside this job."""
         return [side for side in (FLOOR if self.floor else "", self.beside) if side]
 
 
@@ -118,7 +118,7 @@ class Job:
 class Suite:
     name: str
     title: str = ""
-    options: dict[str, str] = field(default_factory=dict)  # of all jobs
+    options: dict[str, str] = field(default_factory=dict)  # the options of all jobs
     jobs: list[Job] = field(default_factory=list)
     volume_bytes: int = _GIB
     store_bytes: int = 4 * _GIB
@@ -279,7 +279,7 @@ def _positive(text: str) -> float:
 
 
 def suite_directory() -> Path:
-    """Those of the package."""
+    """Returns the directory of the suites that the package ships."""
     return Path(str(resources.files("curve_py.bench"))) / "suites"
 
 

@@ -32,7 +32,7 @@ class Chart:
     lines: Sequence[Line]
     log_x: bool = False
     log_y: bool = False
-    ticks: Sequence[tuple[float, str]] = ()  # of x; by default round numbers
+    ticks: Sequence[tuple[float, str]] = ()  # the ticks of the x axis; by default round numbers
     events: Sequence[tuple[float, str]] = field(default_factory=list)
 
 
@@ -176,5 +176,5 @@ def _rectangle(colour: int, x: float, y: float, width: float, height: float) -> 
 
 
 def _text(x: float, y: float, words: str, anchor: str = "m") -> str:
-    """anchor: s, m, e; t is a title."""
+    """`anchor` is s, m or e for the start, middle or end of the text, or t for a title."""
     return f'<text class="{anchor}" x="{x:.1f}" y="{y:.1f}">{escape(words)}</text>'

@@ -41,21 +41,21 @@ class System(Protocol):
 
     @property
     def directory(self) -> Path:
-        """On the disk that the stores are on."""
+        """A directory on the disk of the stores."""
 
     def processes(self) -> dict[str, list[int]]:
-        """Role -> pids."""
+        """Returns the pids of the system's processes, by role."""
 
     @contextlib.contextmanager
     def volumes(self, count: int, size_bytes: int) -> Iterator[list[str]]:
-        """Makes them, removes them afterwards."""
+        """Creates volumes, and removes them afterwards."""
 
     @contextlib.contextmanager
     def reach(self, volumes: Sequence[str], export: str, *, shared: bool = False) -> Iterator[Fio]:
-        """How fio gets to them; export: "" the path of the whole run, or an IoPath."""
+        """Lets fio reach the volumes. `export` is an IoPath, or "" for the path of the run."""
 
     def undrained_bytes(self) -> float | None:
-        """What waits in the logs of all stores; None: not known."""
+        """Returns the bytes that wait in the WALs of all stores, or None if that is unknown."""
 
     def backfilled_bytes(self) -> float:
         """What all stores have received by backfill since they started; 0 if that is not known."""
@@ -64,7 +64,7 @@ class System(Protocol):
 
 
 def parse_gauge(text: str, name: str) -> float:
-    """From what /metrics says. Raises UnavailableError: nothing at all is not 0."""
+    """Reads a gauge from the text of /metrics. Raises UnavailableError if it is missing."""
     for line in text.splitlines():
         if line.startswith(f"{name} "):
             return float(line.split()[1])

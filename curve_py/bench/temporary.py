@@ -132,7 +132,7 @@ def temporary_cluster(
                 write_file(local.directory.secret_file, keyring)
             try:
                 description = local.describe(metaservers, chunkservers, store_bytes)
-            except NoSpaceError as error:  # which knows only of `curve up`
+            except NoSpaceError as error:  # Its remedy fits only `curve up`.
                 raise NoSpaceError(error.message, f"{_LARGER_DISK}.") from None
             for number, chunkserver in enumerate(description.chunkservers):
                 if data_devices:

@@ -369,7 +369,7 @@ def _check_limits(plan: list[Suite | str], settings: Settings) -> None:
 
 
 def _check_space(plan: list[Suite | str], with_floor: bool, settings: Settings) -> None:
-    """For the suite that needs most: each cluster is removed before the next is made."""
+    """Checks the space for the largest suite, because only one cluster exists at a time."""
     suites = [step for step in plan if isinstance(step, Suite)]
 
     def needs(suite: Suite) -> int:
@@ -383,7 +383,7 @@ def _check_space(plan: list[Suite | str], with_floor: bool, settings: Settings) 
 
 
 def _check_writable(path: Path) -> None:
-    """Else it is found out after the first job, or the last."""
+    """Refuses a path that cannot be written, before any job has run."""
     try:
         with open(path, "a"):
             pass
@@ -491,7 +491,7 @@ def _devices(suite: Suite, size_bytes: int) -> Iterator[list[Path]]:
 def _add(report: Report, result: Result, json: Path | None) -> None:
     """What was measured is kept even if something later fails."""
     report.results.append(result)
-    with contextlib.suppress(CurveError):  # the last time it is said
+    with contextlib.suppress(CurveError):  # The final save reports the error.
         _save(report, json)
 
 

@@ -48,11 +48,12 @@ FAULTS = (
 
 @dataclass(slots=True)
 class Aftermath:
-    """What the cluster made of a fault."""
+    """The cluster's reaction to a fault."""
 
     victim: str = ""  # data address
     led_at_end: int = 0  # copysets, when the fault ended
-    findings: list[str] = field(default_factory=list)  # of `curve health`, then
+    # The codes of `curve health` at the end of the fault.
+    findings: list[str] = field(default_factory=list)
     returned_after_seconds: float | None = None  # until it led again; None: it did not
 
 

@@ -57,9 +57,9 @@ class Run:
     before_iops: float
     degraded_iops: float  # from one second after the kill until it is noticed
     rebuild_iops: float
-    share: float  # of what it was before
+    share: float  # the clients' rate during the rebuild, relative to before
     first_longest_ms: float  # longest I/O of the first second
-    longest_ms: float  # what of an I/O lay behind it, until full replication
+    longest_ms: float  # the longest I/O from that second until full replication
     longest_before_ms: float
     errors: list[str] = field(default_factory=list)
     wrong: list[str] = field(default_factory=list)  # stale or lost
@@ -213,7 +213,7 @@ def _longest(loads: Sequence[Writer | Reader], begin: int, end: int) -> float:
 
 
 def _longest_ended(loads: Sequence[Writer | Reader], begin: int, end: int) -> float:
-    """Of the I/Os that ended in [begin, end), in ms."""
+    """Returns the duration in ms of the longest I/O that ended in [begin, end)."""
     return max(_ended(loads, begin, end), default=end - begin) / 1e6
 
 

@@ -146,7 +146,7 @@ class SparseStore:
             time.sleep(quiet_seconds)
 
     def pids(self) -> list[int]:
-        """Of the chunkservers that run."""
+        """The pids of the running chunkservers."""
         return self.system.processes().get("chunkserver", [])
 
     def kill(self) -> None:

@@ -58,7 +58,7 @@ TARGETS = (
 @dataclasses.dataclass(frozen=True, slots=True)
 class Plan:
     volume_bytes: int
-    writes: int  # of each measurement, and as many reads
+    writes: int  # Each measurement has so many writes, and as many reads.
     replicas: int = 1
     has_default_wal: bool = False
 
@@ -68,7 +68,7 @@ class Plan:
 
     @property
     def memory_bytes(self) -> int:
-        """Of one chunkserver, by the formula."""
+        """The memory of one chunkserver, by the formula."""
         return memory_needed_bytes(
             capacity_bytes=device_bytes_for(self.volume_bytes),
             wal_bytes=self.wal_bytes,
