@@ -92,7 +92,7 @@ class AsyncCluster(AsyncConnection):
         return AsyncBackups(self.client)
 
     def transfers(self) -> AsyncTransfers:
-        """Returns the calls that follow, cancel and retry backups and loads."""
+        """Returns the calls that follow, cancel and retry tasks, such as backups and moves."""
         from curve_py.client.transfers.async_api import AsyncTransfers
 
         return AsyncTransfers(self.client)

@@ -93,7 +93,7 @@ class Cluster(Connection):
         return Backups(self.client)
 
     def transfers(self) -> Transfers:
-        """Returns the calls that follow, cancel and retry backups and loads."""
+        """Returns the calls that follow, cancel and retry tasks, such as backups and moves."""
         from curve_py.client.transfers.api import Transfers
 
         return Transfers(self.client)

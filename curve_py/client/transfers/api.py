@@ -1,4 +1,4 @@
-"""The calls that follow, cancel and retry backups and loads."""
+"""The calls that follow, cancel and retry tasks, such as backups and moves."""
 
 from __future__ import annotations
 
