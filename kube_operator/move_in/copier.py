@@ -1,4 +1,4 @@
-"""The program of the copier's Pod: `python -m kube_operator.move_in.copier STEP OLD NEW`.
+"""The program of the copier's Pod. Its arguments are STEP OLD NEW.
 
 It knows nothing of Kubernetes. If it fails, the end of its output reaches the user.
 """

@@ -15,6 +15,13 @@ from kube_operator.move_in.record import LABEL, Plan
 
 CAPABILITIES = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "MKNOD", "SETFCAP"]
 _ALL_CATEGORIES = "s0:c0.c1023"  # the SELinux level that may read the files of every container
+# The record of a move keeps the image with which it began. In the image of 0.6.0, the copier takes
+# the same arguments but lies in another package.
+_START_COPIER = """\
+import importlib.util, runpy
+package = "kube_operator" if importlib.util.find_spec("kube_operator") else "csi_driver"
+runpy.run_module(f"{package}.move_in.copier", run_name="__main__")
+"""
 
 
 def copier_pod(plan: Plan, step: str, attempt: str = "copy") -> Json:
@@ -24,7 +31,7 @@ def copier_pod(plan: Plan, step: str, attempt: str = "copy") -> Json:
         "name": "copier",
         "image": plan.image,
         "imagePullPolicy": "IfNotPresent",
-        "command": ["python", "-m", "kube_operator.move_in.copier", step, "/old", "/new"],
+        "command": ["python", "-c", _START_COPIER, step, "/old", "/new"],
         "resources": plan.resources,
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "securityContext": {

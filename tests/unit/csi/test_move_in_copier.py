@@ -14,11 +14,14 @@ from unittest.mock import Mock
 
 import httpx2
 import pytest
+from harness.paths import ROOT
+from harness.releases import RELEASES
 
 from curve_py.errors import CurveTimeoutError
 from kube_operator.move_in import copier, trees
 from kube_operator.move_in.api import Api
-from kube_operator.move_in.copier_pod import CAPABILITIES, run_copier
+from kube_operator.move_in.copier_pod import CAPABILITIES, copier_pod, run_copier
+from kube_operator.move_in.record import Plan
 
 # user::rw- user:1234:r-- group::r-- mask::r-- other::---
 ACL = struct.pack("<I" + "HHi" * 5, 2, 1, 6, -1, 2, 4, 1234, 4, 4, -1, 16, 4, -1, 32, 0, -1)
@@ -220,3 +223,24 @@ def test_a_copy_has_no_time_limit_only_while_its_node_reports(is_ready):
     with contextlib.nullcontext() if is_ready == "True" else silent:
         run_copier(api, Mock(key="k"), {"metadata": {"name": "copier"}}, lambda: None)
         assert next(looks) > 5
+
+
+@pytest.mark.parametrize("is_released", [False, True])
+def test_the_pod_starts_the_copier_in_the_image_of_either_version(tmp_path, is_released):
+    """A move that began under 0.6.0 keeps that image."""
+    packages = tmp_path if is_released else ROOT
+    if is_released:
+        archive = ["git", "-C", ROOT, "archive", RELEASES["0.6.0"], "csi_driver", "curve_py"]
+        tar = subprocess.check_output(archive)
+        subprocess.run(["tar", "-x", "-C", packages], input=tar, check=True)
+    claim = {"metadata": {"namespace": "shop", "name": "data"}, "spec": {"volumeMode": "Block"}}
+    plan = Plan(claim, "Retain", "Retain", "curve", "1Gi", "image")
+    [container] = copier_pod(plan, "probe")["spec"]["containers"]
+    _, *arguments, _ = container["command"]
+
+    def probe(new):
+        command = [sys.executable, "-S", *arguments, new]  # -S hides the installed packages
+        return subprocess.run(command, cwd=tmp_path, env={"PYTHONPATH": packages}, check=False)
+
+    assert probe(tmp_path).returncode == 0
+    assert probe(tmp_path / "missing").returncode == 1
