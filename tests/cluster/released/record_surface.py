@@ -17,6 +17,7 @@ import contextlib
 import dataclasses
 import enum
 import importlib
+import importlib.util
 import inspect
 import io
 import json
@@ -46,14 +47,16 @@ from curve_py.client.agent import AgentClient, AsyncAgentClient
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
 
+# Release 0.6.0 has the gateway and the worker directly in curve_py.
+PROGRAMS = "curve_py.programs" if importlib.util.find_spec("curve_py.programs") else "curve_py"
 SERVICES = {
     "curve-metaserver": ("metaserver.entrypoints.settings", "MetaserverSettings"),
     "curve-chunkserver": ("chunkserver.settings", "ChunkserverSettings"),
     "curve-agent": ("node_agent.settings", "AgentSettings"),
     "curve-csi": ("csi_driver.settings", "CsiSettings"),
-    "curve-gateway": ("curve_py.programs.gateway.settings", "GatewaySettings"),
+    "curve-gateway": (f"{PROGRAMS}.gateway.settings", "GatewaySettings"),
     "curve-share-server": ("csi_driver.share_server.settings", "ShareServerSettings"),
-    "curve-worker": ("curve_py.programs.worker.settings", "WorkerSettings"),
+    "curve-worker": (f"{PROGRAMS}.worker.settings", "WorkerSettings"),
 }
 JSON_TYPES = {dict: "object", list: "list", str: "text", bool: "boolean", type(None): "null"}
 WAIT_SECONDS = 120.0

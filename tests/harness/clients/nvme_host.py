@@ -24,7 +24,11 @@ import subprocess
 import zlib
 
 from curve_py._native.checksum import crc32c
-from curve_py.parsing.addresses import split_address
+
+try:
+    from curve_py.parsing.addresses import split_address
+except ModuleNotFoundError:  # write_cluster.py runs under release 0.6.0
+    from curve_py.addresses import split_address
 
 HOST_NQN = "nqn.2026-01.org.example:host"
 DISCOVERY_NQN = "nqn.2014-08.org.nvmexpress.discovery"

@@ -17,7 +17,6 @@ from collections.abc import Iterator
 from typing import Any
 
 from csi_driver.proto import csi_pb2 as csi
-from curve_py.base.types import CHUNK_BYTES, REGION_CHUNKS
 from curve_py.service.callers import Caller, caller
 from metaserver.domain import machine
 from metaserver.domain.codec import encode_command
@@ -36,6 +35,11 @@ from metaserver.features.snapshots.records import Schedule
 from metaserver.features.volumes.commands.lifecycle import CreateVolume
 from metaserver.features.volumes.records import Volume, VolumeContent
 from metaserver.service.event_origin import with_event
+
+try:
+    from curve_py.base.types import CHUNK_BYTES, REGION_CHUNKS
+except ImportError:  # The baseline is release 0.6.0 or older.
+    from curve_py.types import CHUNK_BYTES, REGION_CHUNKS
 
 try:
     from csi_driver.request.volume_request import parse_request
