@@ -387,7 +387,7 @@ _GROUPS = {
         hidden=True,
     ),
     "task": _group(
-        "Follow backups, loads and replica moves.",
+        "Follow backups, loads, flattenings and moves.",
         {
             "list": "task.list_tasks",
             "show": "task.show",

@@ -25,7 +25,8 @@ def run(
 
     What a backup has stored stays as an incomplete backup, which can be resumed or deleted. A
     volume stays in its old pool. A clone stays a clone, and keeps what was copied. A load's
-    volume is deleted, unless it has been used; then the load cannot be cancelled.
+    volume is deleted. The load cannot be cancelled if its volume has been used, or if its source
+    has failed; delete the volume instead.
     """
 
     def cancel(task_id: int) -> None:

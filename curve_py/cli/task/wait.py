@@ -19,7 +19,7 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Wait for a backup, a load or a move, and show its progress."""
+    """Wait for a backup, a load, a flattening or a move, and show its progress."""
     output = Output(json)
     with Cluster.connect(dir) as cluster:
         task = wait_for(cluster, task_id, output)

@@ -52,5 +52,5 @@ class Pin:
 def changed_error(name: str) -> ConflictError:
     return ConflictError(
         f"The image {name} has changed since the import began.",
-        "Import it into a new volume, and leave the image unchanged until that volume is loaded.",
+        "Import it into a new volume. Or put the original back, with its ETag or date.",
     )
