@@ -53,7 +53,7 @@ class FuseKind(Kind):
             raise
         # Only now, so that the next agent finds every device that it has to reset.
         if not read_only:
-            loop_settings.announce_write_through(_BLOCK / f"loop{made.number}", uuid)
+            loop_settings.tune(_BLOCK / f"loop{made.number}", uuid)
         return export, made
 
     def why_lost(self, descriptor: int) -> str:

@@ -1,4 +1,4 @@
-"""Turns a loop device's write cache off, and takes Curve's settings back when it is released.
+"""Turns a loop device's write cache and writeback throttle off, and resets it on its release.
 
 Every release of the agent opens its FUSE file with FOPEN_DIRECT_IO and answers only durable writes.
 So "write through" is true also without the loop device's own direct I/O, and after a downgrade.
@@ -16,24 +16,26 @@ import subprocess
 from pathlib import Path
 
 from curve_py.linux.read_ahead import KERNEL_BYTES, SYSFS_REMEDY
+from curve_py.linux.writeback_throttle import THROTTLE_DEFAULT, THROTTLE_OFF
 
 _WAIT_SECONDS = 2.0
 _IS_OURS = '{ read -r file <../loop/backing_file && [ "${file##*/}" = "curve:$1" ]; }'
 # The request size from native/export/loop_device.cc marks a device that has not been reset yet.
 _IS_MARKED = '{ read -r size <max_sectors_kb && [ "$size" = 512 ]; }'
-_WRITE_THROUGH = f'{_IS_OURS} && echo "write through" >write_cache'
+_TUNE = f'{_IS_OURS} && echo "write through" >write_cache && {THROTTLE_OFF}'
 # Older kernels do not take 0 for the default request size.
 _RESET = f"""{_IS_OURS} || {_IS_MARKED} || exit
 echo "write back" >write_cache
+{THROTTLE_DEFAULT}
 echo 0 >max_sectors_kb || cat max_hw_sectors_kb >max_sectors_kb
 echo {KERNEL_BYTES >> 10} >../bdi/read_ahead_kb"""
 _log = logging.getLogger(__name__)
 
 
-def announce_write_through(entry: Path, uuid: str) -> None:
+def tune(entry: Path, uuid: str) -> None:
     """`entry` is below /sys/block. A failure is logged, and only makes fsync slower."""
     try:
-        shell = _start(_WRITE_THROUGH, entry, uuid)
+        shell = _start(_TUNE, entry, uuid)
         if shell.wait(_WAIT_SECONDS) == 0:
             return
         extra = {"remedy": SYSFS_REMEDY}
@@ -42,7 +44,10 @@ def announce_write_through(entry: Path, uuid: str) -> None:
         extra = {"error": "Its requests do not end.", "remedy": "See `curve health`."}
     except OSError as error:
         extra = {"error": str(error)}
-    _log.warning("a device still announces a write cache", extra={"device": entry.name, **extra})
+    _log.warning(
+        "a device still announces a write cache or throttles writeback",
+        extra={"device": entry.name, **extra},
+    )
 
 
 def reset(entry: Path, uuid: str) -> None:

@@ -27,6 +27,7 @@ from pyroute2.netlink.generic import AsyncGenericNetlinkSocket, GenericNetlinkSo
 from curve_py.errors import BusyError, CurveIoError, UnsupportedError
 from curve_py.linux import block_device
 from curve_py.linux.read_ahead import KERNEL_BYTES, set_read_ahead
+from curve_py.linux.writeback_throttle import THROTTLE_DEFAULT, THROTTLE_OFF
 
 # How long a request waits for a connection before it fails. One that was sent already has no limit.
 DEAD_CONNECTION_SECONDS = 600
@@ -40,6 +41,7 @@ _LOOK_AGAIN_MS, _LOOK_AGAIN_MS_DEFAULT = 200, 30_000
 _SOCKET_BYTES = 1 << 20
 _TRIES_MAX = 100
 _PAUSE_SECONDS = 0.02
+_SETTING_SECONDS = 2.0
 _BLOCK = Path("/sys/block")
 _PARTITIONS_MAX = Path("/sys/module/nbd/parameters/max_part")
 _IDENTITY = "curve:"
@@ -147,6 +149,7 @@ def connect(number: int, uuid: str, size: int, flags: int, sector_bytes: int) ->
         try:
             _ask(_CONNECT, _named(number, uuid) | fields, theirs.fileno())
             _look_again_after(number, _LOOK_AGAIN_MS)
+            _set_throttle(number, THROTTLE_OFF)
             _make_node(number)
             resize(number, uuid, size)
         except BaseException:
@@ -213,6 +216,7 @@ def disconnect(number: int) -> None:
 def restore(number: int) -> None:
     """After the device has gone: as others expect to find it."""
     set_read_ahead(path_of(number), KERNEL_BYTES)
+    _set_throttle(number, THROTTLE_DEFAULT)
     with contextlib.suppress(CurveIoError):
         _look_again_after(number, _LOOK_AGAIN_MS_DEFAULT)
 
@@ -282,6 +286,13 @@ def _look_again_after(number: int, milliseconds: int) -> None:
             f"The time limit of {path_of(number)} cannot be set: {error.strerror}.",
             "/sys must be writable for the agent.",
         ) from None
+
+
+def _set_throttle(number: int, command: str) -> None:
+    """For a device that has no requests to wait for. It also works with the wrong setting."""
+    queue = _BLOCK / f"nbd{number}" / "queue"
+    with contextlib.suppress(OSError, subprocess.TimeoutExpired):
+        subprocess.Popen(["/bin/sh", "-c", command], cwd=queue).wait(_SETTING_SECONDS)
 
 
 def _make_node(number: int) -> None:

@@ -1,4 +1,4 @@
-"""The read-ahead and cache mode of the agent's loop devices, from the attach to the next user."""
+"""The queue settings of the agent's loop devices, from the attach to the next user."""
 
 from __future__ import annotations
 
@@ -34,7 +34,13 @@ def settings(device):
     return (queue / "write_cache").read_text().strip(), int((queue / "read_ahead_kb").read_text())
 
 
+def is_throttled(device):
+    return (entry(device) / "queue/wbt_lat_usec").read_text() != "0\n"
+
+
 def is_reset(device):
+    if not is_throttled(device):
+        return False
     limit = (entry(device) / "queue/max_sectors_kb").read_text()
     return settings(device)[0] == "write back" and settings(device)[1] != 32768 and limit != "512\n"
 
@@ -64,6 +70,7 @@ def test_the_read_ahead_outlives_growth_a_worker_and_an_agent(cluster, node, vol
     assert node.agent.refresh(volume_name=volume).size_bytes == 32 * MIB
     node.kill_worker()
     assert settings(device) == ("write through", 2048)
+    assert not is_throttled(device)
 
     attach(node, volume, read_ahead_bytes=0)
     attach(node, volume)
@@ -95,6 +102,7 @@ def test_a_device_that_goes_with_its_last_user_keeps_nothing(node, volume, tmp_p
         with pytest.raises(ConflictError):
             node.agent.detach(volume_name=volume)
         assert settings(device) == ("write through", 32768)
+        assert not is_throttled(device)
         node.agent.detach(volume_name=volume, force=True)
     with next_user(device, tmp_path):
         assert is_reset(device)
@@ -105,9 +113,11 @@ def test_a_device_that_was_detached_by_hand_is_reset_once(node, volume, tmp_path
     shell(f"losetup -d {device}")
     with next_user(device, tmp_path):
         eventually(lambda: is_reset(device), "the next user has our settings")
-        shell(f"blockdev --setra 512 {device}")
+        shell(f"blockdev --setra 512 {device}; echo 0 >{entry(device)}/queue/wbt_lat_usec")
         node.agent.detach(volume_name=volume, force=True)
         assert settings(device) == ("write back", 256)
+        assert not is_throttled(device)
+        shell(f"echo -1 >{entry(device)}/queue/wbt_lat_usec")
 
 
 def test_the_next_agent_resets_what_a_crash_has_left(node, volume, tmp_path):

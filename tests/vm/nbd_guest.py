@@ -374,7 +374,7 @@ def main() -> None:
                 lambda: agent.detach(volume_name="v", seconds=STEP_SECONDS), ConflictError
             ),
         )
-        kept = {"write_cache": "write through", "read_ahead_kb": "2048"}
+        kept = {"write_cache": "write through", "read_ahead_kb": "2048", "wbt_lat_usec": "0"}
         step("the settings have survived", lambda: has_settings(device, **kept))
         step("unmount", lambda: run("umount", str(MOUNT)))
         step("no detach while a process has it open", lambda: is_held(agent, device.device))
@@ -382,6 +382,7 @@ def main() -> None:
         step("detach", lambda: agent.detach(volume_name="v", seconds=STEP_SECONDS))
         step("nothing is left", nothing_left)
         step("the read-ahead is reset", lambda: has_settings(device, read_ahead_kb="128"))
+        step("the throttle is reset", lambda: has_settings(device, wbt_lat_usec="2000"))
         step("read-only", lambda: read_only(agent))
         step("512-byte sectors", lambda: small_sectors(cluster, agent, pb.DEVICE_TYPE_NBD))
         step("no error in the kernel's log", no_errors_before_theft)
