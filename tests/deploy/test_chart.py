@@ -85,6 +85,7 @@ def test_the_servers_claims_name_the_host_class_even_if_curve_is_the_default():
         ({"chunkserver": {"checksumCacheBytes": "1MiB"}}, "Give at least 16MiB"),
         ({"chunkserver": {"checksumCacheBytes": -1}}, "Give at least 16MiB"),
         ({"chunkserver": {"checksumCacheBytes": "much"}}, "checksumCacheBytes"),
+        ({"chunkserver": {"preallocation": "off"}}, "preallocation"),
         ({"gateways": {"replicas": 0}}, "replicas"),
         ({"gateways": {"enabled": True}}, "needs gateways.allowedNetworks"),
         ({"gateways": {"allowedNetworks": ["10.0.0.1"]}}, "allowedNetworks"),
@@ -153,6 +154,21 @@ def test_the_checksum_cache_reaches_the_store_and_the_request(given, cache_bytes
     settings = subprocess.check_output(["/bin/sh", "-euc", line], env=variables, text=True)
     assert tomllib.loads(settings) == {"options": {"checksum_cache_bytes": cache_bytes}}
     assert subprocess.check_output(["/bin/sh", "-euc", line], env={}) == b""
+
+
+@pytest.mark.parametrize(
+    ("values", "wanted"),
+    [
+        ({}, None),
+        ({"preallocation": None}, None),  # as after an upgrade with --reuse-values
+        ({"preallocation": "full"}, "full"),
+        ({"preallocation": "full", "volumeMode": "Block", "storageClassName": "local"}, None),
+    ],
+)
+def test_full_preallocation_reaches_only_stores_in_files(values, wanted):
+    [container] = pods(render({"chunkserver": values}))["curve-chunkserver"]["containers"]
+    variables = {each["name"]: each.get("value") for each in container["env"]}
+    assert variables.get("CURVE_PREALLOCATION") == wanted
 
 
 @pytest.mark.parametrize(
