@@ -24,7 +24,7 @@ from curve_py.bench.systems import CurveSystem
 from curve_py.client.discovery.directory import ClusterDirectory
 from curve_py.errors import ConfigError, InvalidError
 from curve_py.local.cluster import LocalCluster
-from curve_py.local.processes import clean_environment
+from curve_py.local.processes import Processes, clean_environment
 
 _COMMAND = ".venv/bin/curve"
 
@@ -42,6 +42,11 @@ def check_release(checkout: Path, suite: Suite, path: IoPath) -> None:
             f"--against cannot measure suite {suite.name} through {min(others)}.",
             "Choose a suite and a path that use the fio engine or a device.",
         )
+    check_built(checkout, path)
+
+
+def check_built(checkout: Path, path: IoPath) -> None:
+    """Raises ConfigError if the checkout lacks a program that the path needs."""
     for name in (_COMMAND, BUILT_ENGINE) if path == IoPath.ENGINE else (_COMMAND,):
         if not (checkout / name).exists():
             raise ConfigError(
@@ -85,6 +90,31 @@ class _Release(CurveSystem):
                 devices.append(attached["device"])
             nodes = [device["device"] for device in devices]
             yield fio_on_devices(directory, nodes, devices[0]["device_type"])
+
+
+class _ReleaseProcesses(Processes):
+    """Starts each service with that version's program of the same name."""
+
+    def __init__(self, local: LocalCluster, checkout: Path) -> None:
+        super().__init__(local.directory)
+        self._programs = (checkout.absolute() / _COMMAND).parent
+        self._starter = local.processes
+
+    def start(self, name: str, command: Sequence[str]) -> int:
+        program = self._programs / Path(command[0]).name
+        return self._starter.start(name, [str(program), *command[1:]])
+
+
+def use_release(checkout: Path, local: LocalCluster, path: IoPath) -> CurveSystem:
+    """Lets that version serve a temporary cluster that has not started.
+
+    This is for a layout that `curve up` cannot create. That version must accept this version's
+    configuration files.
+    """
+    local.processes = _ReleaseProcesses(local, checkout)
+    release = _Release(checkout, local.directory, path)
+    release.local = local
+    return release
 
 
 @contextlib.contextmanager

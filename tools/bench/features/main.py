@@ -14,6 +14,7 @@ from curve_py.errors import CurveError
 
 from bench.features.commands import (
     backups,
+    everyday,
     gray,
     locality,
     mirror,
@@ -33,6 +34,7 @@ app = typer.Typer(
     pretty_exceptions_enable=False,
     rich_markup_mode=None,
 )
+app.command("everyday")(everyday.run)
 app.command("gray")(gray.run)
 app.command("rebuild")(rebuild.run)
 app.command("snapshots")(snapshots.run)

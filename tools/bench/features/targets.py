@@ -32,9 +32,10 @@ class Target:
     unit: str = "x"
     must: float | None = None
     at_most: bool = True
+    goal: float | None = None
 
     def judge(self, value: float, **details: object) -> Figure:
-        verdict = Verdict.of(Limit(self.name, "", self.at_most, self.must), value)
+        verdict = Verdict.of(Limit(self.name, "", self.at_most, self.must, self.goal), value)
         fields = {"name": self.name, "title": self.title, "unit": self.unit, "value": value}
         fields |= {key: getattr(verdict, key) for key in ("must", "goal", "kept", "reached")}
         return Figure(verdict, self.unit, fields | details)

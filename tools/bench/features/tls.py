@@ -58,7 +58,7 @@ def _filled_volume(
 ) -> Iterator[Callable[[Job], dict[str, float]]]:
     """Yields a function that runs a job on a volume of a new cluster."""
     keyring = new_keyring(data_tls=data_tls)
-    with temporary_cluster(observer, 3, _STORE_BYTES, keyring=keyring, place=_place_apart) as local:
+    with temporary_cluster(observer, 3, _STORE_BYTES, keyring=keyring, place=place_apart) as local:
         with Cluster.connect(local.directory.path) as cluster:
             wait_caught_up(cluster.client)
             cluster.volumes().create("measured", _VOLUME_BYTES)
@@ -74,6 +74,6 @@ def _filled_volume(
             yield run
 
 
-def _place_apart(local: LocalCluster) -> None:
+def place_apart(local: LocalCluster) -> None:
     """Makes all connections count as leaving the host, because they come from 127.0.0.1."""
     readdress(local, lambda _: "127.0.0.2")

@@ -1,0 +1,1 @@
+"""The rows of `tools/bench/measure everyday`, which docs/reference/benchmarks.md defines."""
