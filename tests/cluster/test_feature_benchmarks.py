@@ -6,6 +6,8 @@ No time is asserted. The figures only have to be there, and to fit together.
 from __future__ import annotations
 
 import os
+import sys
+from pathlib import Path
 
 import pytest
 from harness.clients import qemu_io
@@ -95,3 +97,30 @@ def test_vhost_user_is_compared_with_nbd(monkeypatch: pytest.MonkeyPatch) -> Non
     figures = {each["name"]: each for each in report["figures"]}
     for name in ("reads_to_nbd", "writes_to_nbd"):
         assert min(figures[name]["measured"], figures[name]["baseline"]) > 0
+
+
+@pytest.mark.long
+@pytest.mark.skipif(os.geteuid() != 0, reason="block devices need root")
+@pytest.mark.parametrize(
+    ("row", "count"),
+    [
+        ("idle", 4),
+        ("fdatasync", 6),
+        ("large-reads", 1),
+        ("sustained", 2),
+        ("catch-up", 2),
+        ("snapshots", 1),
+        ("new-files", 4),
+        ("headline", 18),
+    ],
+)
+def test_an_everyday_row_is_measured(row: str, count: int) -> None:
+    checkout = Path(sys.prefix).parent  # This version stands in for the release.
+    sizes = ("--runs=1", "--seconds=1", "--volume-size=128MiB", "--attachments=20")
+    figures = benchmark_report("everyday", row, f"--against={checkout}", *sizes)["figures"]
+    assert len({figure["name"] for figure in figures}) == count
+    assert all(each["measured"] > 0 < each["baseline"] for each in figures)
+
+
+def test_an_everyday_row_asks_for_its_release() -> None:
+    assert "--against" in run_benchmark("everyday", "sustained").stderr
