@@ -97,21 +97,14 @@ def new_system(
 @contextlib.contextmanager
 def new_device(system: CurveSystem, size_bytes: int, *, filled: bool = True) -> Iterator[Device]:
     """Creates a volume and attaches it, once its leader has no reason to move."""
-    with system.volumes(1, size_bytes) as names:
-        # A loop device keeps its writeback throttle from an earlier user, such as the other
-        # version. The second attachment gets the same device, with the kernel's default.
-        with system.reach(names, "") as reached:
-            throttle = throttle_file(reached.devices[0])
-            if throttle.exists():
-                throttle.write_text("-1")
-        with system.reach(names, "") as reached:
-            with Cluster.connect(system.directory) as cluster:
-                volume_id = cluster.volumes().get(names[0]).volume_id
-                wait_preferred_leaders(cluster.client, _LEADER_SECONDS, volume_id)
-            device = Device(system, names[0], reached, size_bytes)
-            if filled:
-                device.measure(fio.fill_job())
-            yield device
+    with system.volumes(1, size_bytes) as names, system.reach(names, "") as reached:
+        with Cluster.connect(system.directory) as cluster:
+            volume_id = cluster.volumes().get(names[0]).volume_id
+            wait_preferred_leaders(cluster.client, _LEADER_SECONDS, volume_id)
+        device = Device(system, names[0], reached, size_bytes)
+        if filled:
+            device.measure(fio.fill_job())
+        yield device
 
 
 @contextlib.contextmanager
@@ -127,10 +120,6 @@ def beside_release(
         new_device(theirs, size_bytes) as baseline,
     ):
         yield measured, baseline
-
-
-def throttle_file(node: str) -> Path:
-    return sysfs_directory(node) / "queue/wbt_lat_usec"
 
 
 def sysfs_directory(node: str | Path) -> Path:

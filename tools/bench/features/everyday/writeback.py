@@ -19,7 +19,7 @@ from functools import partial
 from curve_py.bench.network import Network
 from curve_py.bench.space import CHUNKSERVERS
 
-from bench.features.everyday.devices import Device, Pair, beside_release, throttle_file
+from bench.features.everyday.devices import Device, Pair, beside_release, sysfs_directory
 from bench.features.everyday.rounds import UNCHANGED, Measures, Options, alternate, at_least
 from bench.features.targets import Figure, Target
 
@@ -47,7 +47,7 @@ def measure_with_slow_reads(options: Options) -> Iterator[Figure]:
 def _figures(options: Options, pair: Pair, target: Target) -> Iterator[Figure]:
     rounds = alternate(options, target.title, pair, partial(_run, seconds=options.seconds))
     figure = rounds.ratio(target, "pages_per_second", "pages/s")
-    throttles = [throttle_file(device.node) for device in pair]
+    throttles = [sysfs_directory(device.node) / "queue/wbt_lat_usec" for device in pair]
     figure.fields["wbt_lat_usec"] = [int(file.read_text()) for file in throttles if file.exists()]
     yield figure
     for kind in ("mean", "p99"):
