@@ -11,6 +11,16 @@ void enter(std::initializer_list<Client*> clients) {
   }
 }
 
+TEST_F(NbdServerTest, NoTurnVisitsAnIdleSession) {
+  start();
+  Client busy(loop, server->address()), idle(loop, server->address());
+  enter({&busy, &idle});
+  constexpr uint64_t kRequests = 50;
+  const uint64_t before = loop.other_hooks_run();
+  for (uint64_t i = 0; i < kRequests; ++i) EXPECT_EQ(busy.run(nbd::kFlush, 0, 0), nbd::kOk);
+  EXPECT_EQ(loop.other_hooks_run() - before, kRequests);
+}
+
 TEST_F(NbdServerTest, WhatComesLateOnAnOldConnectionIsNotDoneOverWhatCameOnTheNext) {
   start();
   const Bytes first(512, std::byte{1}), second(512, std::byte{2});

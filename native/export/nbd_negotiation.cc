@@ -58,8 +58,8 @@ void NbdSession::reply_option(uint32_t option, uint32_t type, std::span<const st
       .u32(option)
       .u32(type)
       .u32(static_cast<uint32_t>(data.size()));
-  transmit_.append(head);
-  transmit_.append(data);
+  send(head);
+  send(data);
 }
 
 void NbdSession::reply_option_error(uint32_t option, uint32_t type, std::string_view sentence) {
@@ -101,7 +101,7 @@ void NbdSession::option_export_name(std::span<const std::byte> data) {
   scratch_.clear();
   nbd::BigWriter(scratch_).u64(what->device->size_bytes()).u16(flags_for(*what));
   if (!no_zeroes_) scratch_.resize(scratch_.size() + 124);
-  transmit_.append(scratch_);
+  send(scratch_);
   enter_transmission(*what);
 }
 

@@ -42,13 +42,12 @@ NbdSession::NbdSession(io::Loop& loop, base::BufferPool& pool, const NbdOptions&
   // A client that does not read is stopped, or busy with something else. One that is gone is found
   // by keep-alive, unless it left answers unread: see somebody_waits().
   stream_->limit_unacknowledged(0);
-  loop_.add_turn_hook(&turn_hook_);
   if (negotiated) {
     enter_transmission(*negotiated);
   } else {
     loop_.arm(&timeout_timer_, loop_.now_ns() + options_.negotiation_timeout_ns);
     nbd::BigWriter(scratch_).u64(nbd::kMagic).u64(nbd::kOptionMagic).u16(kClientFlagsKnown);
-    transmit_.append(scratch_);
+    send(scratch_);
   }
   begin_receive();
 }
@@ -205,7 +204,18 @@ bool NbdSession::take_client_flags() {
 
 // ---- sending ----
 
+void NbdSession::send(std::span<const std::byte> bytes) {
+  transmit_.append(bytes);
+  flush_at_end_of_turn();
+}
+
+// The hook is linked only while there is something to send, so that no turn visits an idle session.
+void NbdSession::flush_at_end_of_turn() {
+  if (!turn_hook_.linked() && !sending_ && !transmit_.empty()) loop_.add_turn_hook(&turn_hook_);
+}
+
 void NbdSession::flush() {
+  loop_.remove_turn_hook(&turn_hook_);
   if (sending_ || phase_ == Phase::kClosed || transmit_.empty()) return;
   sending_ = true;
   stream_->send(&send_op_, transmit_.begin_send());
@@ -217,6 +227,7 @@ void NbdSession::on_sent() {
   if (phase_ == Phase::kClosed) return end_if_idle();
   if (send_op_.result < 0) return close();
   if (phase_ == Phase::kDraining && inflight_ == 0 && transmit_.empty()) return close();
+  flush_at_end_of_turn();
   parse();  // it may have been full
 }
 

@@ -84,6 +84,8 @@ class NbdSession : public base::ListHook {
   void begin_receive();
   void on_received();
   void on_sent();
+  void send(std::span<const std::byte> bytes);  // copies them
+  void flush_at_end_of_turn();
   void flush();
   void parse();
   void consume(size_t bytes) { begin_ += bytes; }

@@ -294,7 +294,7 @@ void NbdSession::reply(NbdRequest* request, uint32_t error) {
   } else {
     w.u32(nbd::kSimpleReplyMagic).u32(error).u64(request->cookie);
   }
-  transmit_.append(scratch_);
+  send(scratch_);
   release(request);
 }
 
@@ -318,7 +318,7 @@ void NbdSession::reply_read(NbdRequest* request) {
   } else {
     w.u32(nbd::kSimpleReplyMagic).u32(0).u64(request->cookie);
   }
-  transmit_.append(scratch_);
+  send(scratch_);
   for (const base::Buffer& part : request->data)
     transmit_.append(part, 0, static_cast<uint32_t>(part.size()));
   release(request);
@@ -350,7 +350,7 @@ void NbdSession::reply_block_status(NbdRequest* request) {
   std::vector<std::byte> length;
   nbd::BigWriter(length).u32(static_cast<uint32_t>(scratch_.size() - length_at - 4));
   std::copy(length.begin(), length.end(), scratch_.begin() + static_cast<ptrdiff_t>(length_at));
-  transmit_.append(scratch_);
+  send(scratch_);
   release(request);
 }
 

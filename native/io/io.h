@@ -126,7 +126,9 @@ struct Timer : base::ListHook {
   bool armed() const { return heap_at != UINT32_MAX; }
 };
 
-// Runs once per turn, before submission.
+// Runs in every turn while it is added, before submission. A hook that another hook adds runs in
+// the same turn. A loop may have thousands of connections or devices, so each of them adds its hook
+// only while it has work.
 struct TurnHook : base::ListHook {
   void (*run)(TurnHook* hook) = nullptr;
   void* owner = nullptr;
@@ -204,6 +206,7 @@ class Loop {
   uint64_t thread_time_ns() const;  // its thread's processor time for work; 0 in the simulation
   uint64_t polled_ns() const;       // the rest of that thread's processor time
   uint64_t wall_ns() const;         // CLOCK_REALTIME, may jump: for logs and scrub's calendar
+  uint64_t hooks_run() const;       // since the loop was created
   uint64_t random_u64();            // seeded from the system, or from the simulation's seed
 
   // Moves it if it is armed. What is armed in a turn fires in the next one, if it is due already.

@@ -148,7 +148,9 @@ struct LoopBackend {
   void free_streams_and_listeners();
 
   base::List<TurnHook> hooks_;
-  TurnHook* next_hook_ = nullptr;  // while hooks run
+  TurnHook* next_hook_ = nullptr;  // while hooks run; null after the last one
+  bool hooks_are_running_ = false;
+  uint64_t hooks_run_ = 0;
   TimerHeap timers_;
   base::List<StreamBackend> streams_;
   base::List<ListenerBackend> listeners_;

@@ -462,10 +462,13 @@ void LoopBackend::run_timers() {
 }
 
 void LoopBackend::run_hooks() {
+  hooks_are_running_ = true;
   for (TurnHook* hook = hooks_.front(); hook; hook = next_hook_) {
     next_hook_ = hooks_.next(hook);
+    ++hooks_run_;
     hook->run(hook);
   }
+  hooks_are_running_ = false;
 }
 
 // Ends everything that the kernel does for this loop and waits for it.
@@ -519,6 +522,7 @@ uint64_t Loop::precise_now_ns() const { return boot_time_ns(); }
 uint64_t Loop::thread_time_ns() const { return clock_ns(CLOCK_THREAD_CPUTIME_ID) - polled_ns(); }
 uint64_t Loop::polled_ns() const { return backend_->polled_ns_; }
 uint64_t Loop::wall_ns() const { return clock_ns(CLOCK_REALTIME); }
+uint64_t Loop::hooks_run() const { return backend_->hooks_run_; }
 uint64_t Loop::random_u64() { return backend_->random_u64(); }
 
 void Loop::arm(Timer* timer, uint64_t deadline_ns) {
@@ -530,7 +534,9 @@ void Loop::arm(Timer* timer, uint64_t deadline_ns) {
 void Loop::disarm(Timer* timer) { backend_->timers_.disarm(timer); }
 
 void Loop::add_turn_hook(TurnHook* hook) {
-  if (!backend_->abandoned_) backend_->hooks_.push_back(hook);
+  if (backend_->abandoned_) return;
+  backend_->hooks_.push_back(hook);
+  if (backend_->hooks_are_running_ && !backend_->next_hook_) backend_->next_hook_ = hook;
 }
 
 void Loop::remove_turn_hook(TurnHook* hook) {

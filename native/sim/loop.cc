@@ -101,7 +101,8 @@ void LoopBackend::run_hooks() {
   base::ListHook* at = hooks.next;
   while (at != &hooks && !abandoned) {
     auto* hook = static_cast<TurnHook*>(at);
-    next_hook = static_cast<TurnHook*>(hook->next);  // kept right by remove_turn_hook
+    next_hook = static_cast<TurnHook*>(hook->next);  // kept right by adding and removing
+    ++hooks_run;
     hook->run(hook);
     at = next_hook;
   }
@@ -118,6 +119,7 @@ uint64_t Loop::precise_now_ns() const { return now_ns(); }
 uint64_t Loop::thread_time_ns() const { return 0; }
 uint64_t Loop::polled_ns() const { return 0; }
 uint64_t Loop::wall_ns() const { return now_ns() + backend_->node->wall_offset_ns; }
+uint64_t Loop::hooks_run() const { return backend_->hooks_run; }
 uint64_t Loop::random_u64() { return backend_->random.next(); }
 
 namespace {
@@ -184,6 +186,7 @@ void Loop::add_turn_hook(TurnHook* hook) {
   hook->next = &head;
   head.previous->next = hook;
   head.previous = hook;
+  if (backend_->next_hook == &head) backend_->next_hook = hook;
 }
 
 void Loop::remove_turn_hook(TurnHook* hook) {

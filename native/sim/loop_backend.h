@@ -42,8 +42,9 @@ struct LoopBackend {
   std::vector<Completion> running;
   Mail* mail_first = nullptr;
   Mail* mail_last = nullptr;
-  TurnHook hooks;  // head of a ring
-  TurnHook* next_hook = nullptr;
+  TurnHook hooks;                 // head of a ring
+  TurnHook* next_hook = nullptr;  // while hooks run; the head after the last one
+  uint64_t hooks_run = 0;
 
   struct HeapItem {
     uint64_t deadline;

@@ -17,12 +17,18 @@ Access::Access(std::span<const std::byte> secret) {
   set_rules({.secrets = {Secret(secret.begin(), secret.end())}});
 }
 
+Access::~Access() {
+  while (watchers_.pop_front()) {
+  }
+}
+
 void Access::set_rules(AccessRules rules) {
   assert(!rules.secrets.empty());
   rules_ = std::move(rules);
   ids_.clear();
   for (const Secret& secret : rules_.secrets) ids_.push_back(secret_id(secret));
-  ++version_;
+  for (RulesWatcher* each = watchers_.front(); each; each = watchers_.next(each))
+    each->changed(each);
 }
 
 Secret Access::key_for(const Claims& claims) const {

@@ -1,13 +1,14 @@
 // Access decides which peers a server admits, and records the refusals (R18).
 //
-// Its rules come from the keyring and change while the server runs. Each connection notices a new
-// version at the end of the turn, and closes if the rules no longer admit it.
+// Its rules come from the keyring and change while the server runs. Each connection is told of a
+// change at once, even if it is idle, and closes if the rules no longer admit it.
 // Thread: the loop's. Nothing blocks.
 #pragma once
 
 #include <string>
 #include <vector>
 
+#include "native/base/list.h"
 #include "native/wire/frame.h"
 #include "native/wire/ticket.h"
 
@@ -31,11 +32,17 @@ struct Refusals {
   uint64_t epoch = 0;
 };
 
+struct RulesWatcher : base::ListHook {
+  void (*changed)(RulesWatcher* watcher) = nullptr;  // must not add or unlink a watcher
+  void* owner = nullptr;
+};
+
 class Access {
  public:
   explicit Access(std::span<const std::byte> secret);
+  ~Access();
   void set_rules(AccessRules rules);
-  uint64_t version() const { return version_; }
+  void watch(RulesWatcher* watcher) { watchers_.push_back(watcher); }  // until it is unlinked
 
   uint32_t dialing_secret_id() const { return ids_.front(); }
   bool dials_with_tls() const { return rules_.tls >= Adoption::kUsed; }
@@ -53,7 +60,7 @@ class Access {
  private:
   AccessRules rules_;
   std::vector<uint32_t> ids_;  // of rules_.secrets
-  uint64_t version_ = 0;
+  base::List<RulesWatcher> watchers_;
   Refusals refusals_;
   uint64_t quiet_until_ns_ = 0;
 };

@@ -56,14 +56,13 @@ struct Connection::State {
         const ConnectionHandler& the_handler)
       : connection(face), loop(the_loop), self(identity), handler(the_handler), assembler(pool) {
     if (!self.access) self.access = &own_access.emplace(self.secret);
-    access_version = self.access->version();
   }
 
   Connection* connection;
   io::Loop& loop;
   Identity self;
   std::optional<Access> own_access;  // of an identity that has only a secret
-  uint64_t access_version = 0;
+  RulesWatcher rules_watcher;
   ConnectionHandler handler;
   Phase phase = Phase::kConnecting;
   bool dialer = false;
@@ -80,7 +79,7 @@ struct Connection::State {
   io::Op receive_op, send_op;
   io::Timer handshake_timer;  // also bounds connecting and a refusal
   io::Timer later_timer;      // hands out frames after resume(), calls closed() after close()
-  io::TurnHook turn_hook;
+  io::TurnHook turn_hook;     // linked only while there is something to send
 
   FrameAssembler assembler;
   TransmitQueue transmit;
@@ -107,6 +106,8 @@ struct Connection::State {
   void tls_failed();
   void follow_rules();
   void deny(const char* reason, const Claims& proved = {});
+  bool can_send() const;
+  void flush_at_end_of_turn();
   void flush();
   bool is_through_tls() const { return tls && !tls->is_bypassed(); }
   void send_ciphertext(std::span<std::byte> bytes);
@@ -132,7 +133,7 @@ Connection::Connection(io::Loop& loop, base::BufferPool& pool, const Identity& s
     : state_(std::make_unique<State>(this, loop, pool, self, handler)) {
   State& s = *state_;
   s.connect_op.owner = s.receive_op.owner = s.send_op.owner = &s;
-  s.handshake_timer.owner = s.later_timer.owner = s.turn_hook.owner = &s;
+  s.handshake_timer.owner = s.later_timer.owner = s.turn_hook.owner = s.rules_watcher.owner = &s;
   s.receive_op.done = [](io::Op* op) { static_cast<State*>(op->owner)->received(); };
   s.send_op.done = [](io::Op* op) {
     auto& s = *static_cast<State*>(op->owner);
@@ -141,6 +142,7 @@ Connection::Connection(io::Loop& loop, base::BufferPool& pool, const Identity& s
     if (s.phase == Phase::kClosed) return s.finish_if_idle();
     if (op->result < 0) return s.close(code_of_errno(-op->result), -op->result);
     if (s.phase == Phase::kRefusing && s.transmit.empty()) s.close(s.close_code, 0);
+    s.flush_at_end_of_turn();
     if (s.phase == Phase::kOpen && s.handler.sent) s.handler.sent(s.handler.owner, s.connection);
   };
   s.handshake_timer.fire = [](io::Timer* timer) {
@@ -150,10 +152,13 @@ Connection::Connection(io::Loop& loop, base::BufferPool& pool, const Identity& s
   s.later_timer.fire = [](io::Timer* timer) { static_cast<State*>(timer->owner)->later(); };
   s.turn_hook.run = [](io::TurnHook* hook) {
     auto& s = *static_cast<State*>(hook->owner);
-    if (s.access_version != s.self.access->version()) s.follow_rules();
+    s.loop.remove_turn_hook(hook);
     s.flush();
   };
-  loop.add_turn_hook(&s.turn_hook);
+  s.rules_watcher.changed = [](RulesWatcher* watcher) {
+    static_cast<State*>(watcher->owner)->follow_rules();
+  };
+  s.self.access->watch(&s.rules_watcher);
 }
 
 Connection::~Connection() {
@@ -162,6 +167,7 @@ Connection::~Connection() {
   s.loop.disarm(&s.handshake_timer);
   s.loop.disarm(&s.later_timer);
   s.loop.remove_turn_hook(&s.turn_hook);
+  s.rules_watcher.unlink();
 }
 
 Connection* Connection::dial(io::Loop& loop, base::BufferPool& pool, const io::Address& to,
@@ -334,6 +340,7 @@ void Connection::State::accept_tls(std::span<const std::byte> first) {
 bool Connection::State::decrypt() {
   const std::optional<size_t> bytes = tls->decrypt(assembler.window().into);
   if (!bytes) tls_failed();
+  flush_at_end_of_turn();  // TLS may have an answer of its own, or be ready for the queued frames
   if (!bytes || *bytes == 0) return false;
   assembler.received(*bytes);
   return true;
@@ -354,7 +361,6 @@ void Connection::State::send_ciphertext(std::span<std::byte> bytes) {
 // ---- access (R18) ----
 
 void Connection::State::follow_rules() {
-  access_version = self.access->version();
   if (key.empty()) return;  // the handshake will use the new rules
   if (self.access->objection(static_cast<PeerRole>(hello.role), claims, tls != nullptr))
     close(Code::kCancelled, 0);
@@ -477,13 +483,24 @@ void Connection::State::on_refused(const Frame& frame) {
 void Connection::State::push(FrameType type, std::span<const std::byte> body,
                              std::span<const std::byte> body2) {
   transmit.push(type, 0, body, body2, {}, 0, 0);
+  flush_at_end_of_turn();
+}
+
+bool Connection::State::can_send() const {
+  if (sending || phase == Phase::kClosed) return false;
+  if (tls && tls->has_output()) return true;
+  return !transmit.empty() && (!tls || tls->is_established());
+}
+
+// Follows every event that can make can_send() true, so that no turn visits an idle connection.
+void Connection::State::flush_at_end_of_turn() {
+  if (!turn_hook.linked() && can_send()) loop.add_turn_hook(&turn_hook);
 }
 
 // Frames stay queued until their ciphertext is sent, so that backpressure counts them.
 void Connection::State::flush() {
-  if (sending || phase == Phase::kClosed) return;
+  if (!can_send()) return;
   if (tls && tls->has_output()) return send_ciphertext(tls->take_output());
-  if (transmit.empty() || (tls && !tls->is_established())) return;
   sending_frames = true;
   if (is_through_tls()) {
     const auto records = tls->encrypt(transmit.begin_send());
@@ -512,6 +529,7 @@ void Connection::send(FrameType type, uint64_t tag, std::span<const std::byte> b
                       uint32_t payload_offset, uint32_t payload_bytes) {
   if (state_->phase != Phase::kOpen) return;
   state_->transmit.push(type, tag, body, body2, payload, payload_offset, payload_bytes);
+  state_->flush_at_end_of_turn();
 }
 
 size_t Connection::queued_bytes() const { return state_->transmit.bytes(); }

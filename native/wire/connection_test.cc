@@ -349,6 +349,30 @@ TEST_P(AccessTest, AConnectionEndsWithItsSecret) {
   expect_refused();
 }
 
+TEST_P(AccessTest, NoTurnVisitsAnIdleConnectionButNewRulesDo) {
+  connect();
+  std::vector<End> idle(3);
+  for (End& each : idle) {
+    Connection::dial(*loop, pool, address, client_identity, id_of(2), 5, each.handler());
+    ASSERT_TRUE(loop.run_until([&] { return each.opened; }));
+  }
+  loop.run_for(10'000'000);
+
+  constexpr uint64_t kFrames = 50;
+  const uint64_t before = loop.other_hooks_run();
+  for (uint64_t tag = 1; tag <= kFrames; ++tag) {
+    client.connection->send(FrameType::kProbe, tag, {});
+    ASSERT_TRUE(loop.run_until([&] { return server().tags.size() == tag; }));
+  }
+  EXPECT_EQ(loop.other_hooks_run() - before, kFrames);
+
+  allow({other_secret, secret});
+  loop.run_for(10'000'000);
+  EXPECT_TRUE(std::ranges::none_of(idle, &End::closed));
+  allow({other_secret});
+  ASSERT_TRUE(loop.run_until([&] { return std::ranges::all_of(idle, &End::closed); }));
+}
+
 TEST_P(AccessTest, TheRulesDecideOnTls) {
   allow({secret}, ticket.tls ? Adoption::kOff : Adoption::kRequired);
   expect_refused();

@@ -47,9 +47,12 @@ class TestLoop {
   void run_for(uint64_t duration_ns) {
     EXPECT_FALSE(run_until([] { return false; }, duration_ns));
   }
+  // How many hooks of the code under test have run.
+  uint64_t other_hooks_run() const { return loop_->hooks_run() - looks_; }
 
  private:
   void look() {
+    ++looks_;
     if (condition_ && condition_()) loop_->stop();
   }
   std::unique_ptr<io::Loop> loop_;
@@ -57,6 +60,7 @@ class TestLoop {
   io::Timer limit_;
   std::function<bool()> condition_;
   bool timed_out_ = false;
+  uint64_t looks_ = 0;
 };
 
 }  // namespace curve::wire
