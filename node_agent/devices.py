@@ -17,7 +17,7 @@ import contextlib
 import logging
 import os
 import time
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
+from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Iterable
 from dataclasses import replace
 from typing import Any
 from weakref import WeakValueDictionary
@@ -420,7 +420,8 @@ class Devices:
         """Finds devices that somebody else has ended: `losetup -d`, an aborted connection."""
         while True:
             await asyncio.sleep(_LOOK_SECONDS)
-            for served in await asyncio.to_thread(_ended, self._serving()):
+            ended = await asyncio.to_thread(self._node.ended_devices)
+            for served in self._with_exports(ended):
                 is_serving = served.state == pb.DEVICE_STATE_SERVING
                 if not is_serving or self._is_busy(served.record.volume_id):
                     continue
@@ -432,8 +433,15 @@ class Devices:
         """The user of a device gets only ENOSPC or EIO, so the log names a full pool."""
         while True:
             await asyncio.sleep(_LOOK_SECONDS)
-            for served in self._serving():
-                await self._look_at_pool(served, served.full_pool.look)
+            failing = await asyncio.to_thread(self._node.device_errors)
+            for served in self._with_exports(failing):
+                if served.state == pb.DEVICE_STATE_SERVING:
+                    await self._look_at_pool(served, served.full_pool.look)
+
+    def _with_exports(self, exports: Collection[int]) -> list[Served]:
+        if not exports:  # as is usual, so idle devices cost nothing
+            return []
+        return [each for each in self.served() if each.export in exports]
 
     async def _look_at_pool(
         self, served: Served, look: Callable[[Attached, int], Operation[None]]
@@ -712,11 +720,6 @@ class Devices:
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
-
-
-def _ended(devices: list[Served]) -> list[Served]:
-    """Blocks. It asks for all devices, because a change of thread costs more than the question."""
-    return [each for each in devices if (export := each.export) and each.kind.ended(export)]
 
 
 async def _to_its_end(work: Coroutine[Any, Any, None]) -> None:

@@ -94,9 +94,6 @@ class FuseKind(Kind):
     def stop(self, export: int) -> None:
         self._node.fuse_stop(export)
 
-    def ended(self, export: int) -> bool:
-        return self._node.fuse_ended(export)
-
     def revive(self, export: int, record: Record, volume: int) -> int:
         return 0  # the device has gone with its file system
 

@@ -114,12 +114,8 @@ class Kind(ABC):
         """Returns when the volume has given back all requests."""
 
     @abstractmethod
-    def ended(self, export: int) -> bool:
-        """The kernel has ended it."""
-
-    @abstractmethod
     def revive(self, export: int, record: Record, volume: int) -> int:
-        """After it has ended: an export in its place, while the device is there; or 0."""
+        """After the kernel has ended it: an export in its place if the device is there, or 0."""
 
     @abstractmethod
     def stats(self, export: int) -> dict[str, int]: ...

@@ -116,9 +116,6 @@ class NbdKind(Kind):
     def stop(self, export: int) -> None:
         self._node.nbd_stop(export)
 
-    def ended(self, export: int) -> bool:
-        return self._node.nbd_ended(export)
-
     def revive(self, export: int, record: Record, volume: int) -> int:
         if kernel_nbd.identity(record.number) != record.volume_uuid:
             return 0

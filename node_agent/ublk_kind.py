@@ -201,9 +201,6 @@ class UblkKind(Kind):
     def stop(self, export: int) -> None:
         self._node.ublk_stop(export)
 
-    def ended(self, export: int) -> bool:
-        return self._node.ublk_ended(export)
-
     def revive(self, export: int, record: Record, volume: int) -> int:
         return 0  # the block device has gone
 

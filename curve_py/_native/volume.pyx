@@ -105,6 +105,9 @@ cdef extern from "native/export/volume_node.h" namespace "curve::exports" nogil:
         uint64_t size_bytes(uint64_t volume)
         ClientStats stats(uint64_t volume)
         string stalls(uint64_t waited_ns_min)
+        vector[uint64_t] unsettled_volumes()
+        vector[uint64_t] ended_devices()
+        cmap[uint64_t, uint64_t] device_errors()
         void disown(uint64_t ticket)
         int fd()
         vector[Completion] poll(size_t max)
@@ -121,14 +124,11 @@ cdef extern from "native/export/volume_node.h" namespace "curve::exports" nogil:
         void vhost_close(uint64_t server)
         int fuse_fd(uint64_t fuse)
         void fuse_grew(uint64_t fuse)
-        cbool fuse_ended(uint64_t fuse)
         cbool fuse_can_resend(uint64_t fuse)
         FuseStats fuse_stats(uint64_t fuse)
         void fuse_stop(uint64_t fuse)
-        cbool nbd_ended(uint64_t device)
         NbdDeviceStats nbd_device_stats(uint64_t device)
         void nbd_stop(uint64_t device)
-        cbool ublk_ended(uint64_t device)
         UblkStats ublk_stats(uint64_t device)
         void ublk_end(uint64_t device)
         void ublk_stop(uint64_t device)
@@ -318,6 +318,30 @@ cdef class VolumeNode:
         with nogil:
             found = node.stalls(waited_ns_min)
         return <bytes>found
+
+    def unsettled_volumes(self):
+        """The set of volumes that are fenced, wait for an answer, or have failed a request."""
+        cdef CVolumeNode* node = self._open()
+        cdef vector[uint64_t] found
+        with nogil:
+            found = node.unsettled_volumes()
+        return set(found)
+
+    def ended_devices(self):
+        """The set of FUSE, nbd and ublk exports that the kernel has ended."""
+        cdef CVolumeNode* node = self._open()
+        cdef vector[uint64_t] found
+        with nogil:
+            found = node.ended_devices()
+        return set(found)
+
+    def device_errors(self):
+        """The count of failed requests by FUSE, nbd and ublk export. Exports without any are left out."""
+        cdef CVolumeNode* node = self._open()
+        cdef cmap[uint64_t, uint64_t] found
+        with nogil:
+            found = node.device_errors()
+        return found
 
     def transfer(self, uint64_t volume, int operation, uint64_t offset, uint64_t size, memory=None, bint no_unmap=False,
                  uint64_t changed_since=0):
@@ -601,13 +625,6 @@ cdef class VolumeNode:
         with nogil:
             node.fuse_grew(fuse)
 
-    def fuse_ended(self, uint64_t fuse):
-        cdef CVolumeNode* node = self._open()
-        cdef cbool out
-        with nogil:
-            out = node.fuse_ended(fuse)
-        return bool(out)
-
     def fuse_can_resend(self, uint64_t fuse):
         cdef CVolumeNode* node = self._open()
         cdef cbool out
@@ -640,13 +657,6 @@ cdef class VolumeNode:
             raise native_error(code_number(error.code), error.message.decode())
         return device
 
-    def nbd_ended(self, uint64_t device):
-        cdef CVolumeNode* node = self._open()
-        cdef cbool out
-        with nogil:
-            out = node.nbd_ended(device)
-        return bool(out)
-
     def nbd_device_stats(self, uint64_t device):
         cdef CVolumeNode* node = self._open()
         cdef NbdDeviceStats s
@@ -675,13 +685,6 @@ cdef class VolumeNode:
         if not good:
             raise native_error(code_number(error.code), error.message.decode())
         return device
-
-    def ublk_ended(self, uint64_t device):
-        cdef CVolumeNode* node = self._open()
-        cdef cbool out
-        with nogil:
-            out = node.ublk_ended(device)
-        return bool(out)
 
     def ublk_stats(self, uint64_t device):
         cdef CVolumeNode* node = self._open()

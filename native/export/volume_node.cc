@@ -94,6 +94,12 @@ struct Shard {
     auto it = volumes.find(volume);
     return it == volumes.end() ? nullptr : it->second.get();
   }
+  template <class Visit>
+  void for_each_device(Visit visit) const {
+    for (const auto& [handle, fuse] : fuses) visit(handle, *fuse);
+    for (const auto& [handle, nbd] : nbds) visit(handle, *nbd);
+    for (const auto& [handle, ublk] : ublks) visit(handle, *ublk.queue);
+  }
 };
 
 }  // namespace
@@ -277,6 +283,43 @@ std::string VolumeNode::stalls(uint64_t waited_ns_min) const {
         if (stall.waited_ns >= waited_ns_min)
           out.append(reinterpret_cast<const char*>(&stall), sizeof stall);
       }
+    });
+  }
+  return out;
+}
+
+std::vector<uint64_t> VolumeNode::unsettled_volumes() const {
+  std::vector<uint64_t> out;
+  for (const auto& shard : state_->all()) {
+    shard->wait([&] {
+      for (const auto& [handle, volume] : shard->volumes) {
+        const client::ClientStats& stats = volume->stats();
+        if (volume->fenced() || stats.unanswered != 0 || stats.errors != 0) out.push_back(handle);
+      }
+    });
+  }
+  return out;
+}
+
+std::vector<uint64_t> VolumeNode::ended_devices() const {
+  std::vector<uint64_t> out;
+  for (const auto& shard : state_->all()) {
+    shard->wait([&] {
+      shard->for_each_device([&](uint64_t handle, const auto& device) {
+        if (device.ended()) out.push_back(handle);
+      });
+    });
+  }
+  return out;
+}
+
+std::map<uint64_t, uint64_t> VolumeNode::device_errors() const {
+  std::map<uint64_t, uint64_t> out;
+  for (const auto& shard : state_->all()) {
+    shard->wait([&] {
+      shard->for_each_device([&](uint64_t handle, const auto& device) {
+        if (const uint64_t errors = device.stats().errors) out[handle] = errors;
+      });
     });
   }
   return out;
@@ -511,9 +554,6 @@ Result<uint64_t> VolumeNode::fuse_start(uint64_t volume, const std::string& uuid
 int VolumeNode::fuse_fd(uint64_t fuse) const {
   return state_->ask(&Shard::fuses, fuse, 0, &FuseExport::fd);
 }
-bool VolumeNode::fuse_ended(uint64_t fuse) const {
-  return state_->ask(&Shard::fuses, fuse, false, &FuseExport::ended);
-}
 bool VolumeNode::fuse_can_resend(uint64_t fuse) const {
   return state_->ask(&Shard::fuses, fuse, false, &FuseExport::can_resend);
 }
@@ -550,10 +590,6 @@ Result<uint64_t> VolumeNode::nbd_serve(uint64_t volume, int fd, bool read_only) 
   if (id != 0) return id;
   close(fd);
   return Error{Code::kNotFound, "no such volume"};
-}
-
-bool VolumeNode::nbd_ended(uint64_t device) const {
-  return state_->ask(&Shard::nbds, device, true, [](auto& d) { return d->ended(); });
 }
 
 NbdDeviceStats VolumeNode::nbd_device_stats(uint64_t device) const {

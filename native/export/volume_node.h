@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -48,6 +49,15 @@ class VolumeNode {
   // Of the volumes that have waited so long: the bytes of each client::Stall. Blocks briefly.
   std::string stalls(uint64_t waited_ns_min) const;
 
+  // For periodic checks. Each asks every thread once and leaves out what is well, so the caller
+  // does no work for an idle volume or device. They block briefly.
+  // The volumes that are fenced, wait for an answer, or have failed a request.
+  std::vector<uint64_t> unsettled_volumes() const;
+  // The FUSE, nbd and ublk exports that the kernel has ended.
+  std::vector<uint64_t> ended_devices() const;
+  // How many requests each of these exports has failed, if any.
+  std::map<uint64_t, uint64_t> device_errors() const;
+
   // `memory` stays valid until the completion of `ticket` was taken, or disown(). Never blocks.
   void submit(uint64_t volume, client::IoType type, uint64_t offset_bytes, uint64_t bytes,
               void* memory, bool no_unmap, uint64_t changed_since, uint64_t ticket);
@@ -89,7 +99,6 @@ class VolumeNode {
   // Makes the device; its number. Blocks.
   Result<uint32_t> fuse_attach(uint64_t fuse, const std::string& uuid, const LoopOptions& options);
   void fuse_grew(uint64_t fuse);
-  bool fuse_ended(uint64_t fuse) const;
   bool fuse_can_resend(uint64_t fuse) const;
   FuseStats fuse_stats(uint64_t fuse) const;
   void fuse_stop(uint64_t fuse);  // blocks until the device has given back all requests
@@ -97,7 +106,6 @@ class VolumeNode {
   // The volume for the kernel's nbd (nbd_device.h): `fd` is our end of the socket that the kernel
   // has the other end of, and is owned. `volume` 0: every request is answered with an error.
   Result<uint64_t> nbd_serve(uint64_t volume, int fd, bool read_only);
-  bool nbd_ended(uint64_t device) const;
   NbdDeviceStats nbd_device_stats(uint64_t device) const;
   void nbd_stop(uint64_t device);  // blocks until the volume has given back all requests
 

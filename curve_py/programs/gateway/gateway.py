@@ -13,12 +13,13 @@ import itertools
 import logging
 import time
 
+from curve_py.base import supervisor
 from curve_py.base.backoff import jittered
 from curve_py.base.types import new_uuid
 from curve_py.base.version import VERSION
 from curve_py.client.core.native import VolumeNode
 from curve_py.errors import CurveError, ExistsError, InvalidError
-from curve_py.programs.gateway.served_export import ServedExport
+from curve_py.programs.gateway.served_export import LOOK_SECONDS, ServedExport
 from curve_py.programs.gateway.settings import GatewaySettings
 from curve_py.proto import gateway_pb2 as pb
 from curve_py.service.http import Health
@@ -55,6 +56,21 @@ class Gateway:
 
     async def run(self, stop: asyncio.Event) -> None:
         """Serves until `stop` is set, and then hands its exports over. Raises CurveError."""
+        waking = supervisor.keep(self._wake_unsettled_exports)
+        try:
+            await self._serve(stop)
+        finally:
+            waking.cancel()
+
+    async def _wake_unsettled_exports(self) -> None:
+        while True:
+            await asyncio.sleep(LOOK_SECONDS)
+            if unsettled := self._node.unsettled_volumes():
+                for export in self.exports.values():
+                    if export.handle in unsettled:
+                        export.wake()
+
+    async def _serve(self, stop: asyncio.Event) -> None:
         while not stop.is_set():
             await self._beat()
         self._is_leaving = True

@@ -32,7 +32,7 @@ from curve_py.service.meta_client import AsyncMetaClient
 _log = logging.getLogger(__name__)
 
 _RETRY_SECONDS = 1.0
-_LOOK_SECONDS = 2.0
+LOOK_SECONDS = 2.0
 _STALLED = (
     f"The chunkservers have answered none of its requests for {STALL_SECONDS:g} s. Check them, and "
     "the network between them and the gateway."
@@ -48,6 +48,7 @@ class ServedExport:
         self._assignment = pb.ExportAssignment()
         self._task: asyncio.Task[None] | None = None  # the only one that may touch `handle`
         self._failure = ""
+        self._has_news = asyncio.Event()
 
     @property
     def name(self) -> str:
@@ -92,6 +93,10 @@ class ServedExport:
         if task is not None:
             task.cancel()
         self._close_volume()
+
+    def wake(self) -> None:
+        """Tells the export that its volume is unsettled. It does not look at an idle one."""
+        self._has_news.set()
 
     def end(self) -> None:
         self.release()
@@ -153,13 +158,20 @@ class ServedExport:
                 node.update_map(handle, encoded)
 
         watch = supervisor.start(watch_map(self._client, attached, take_map, lambda _: None))
+        watch.add_done_callback(lambda _: self.wake())
         stall, full_pool = StallWatch(time.monotonic()), FullPoolWatch()
         try:
             while not (watch.done() or node.fenced(handle)):
+                self._has_news.clear()
                 stats = node.stats(handle)
                 self._note_failure(_STALLED if stall.look(stats, time.monotonic()) else "")
                 await run_async(self._client, full_pool.look(attached, stats["errors"]))
-                await asyncio.wait([watch], timeout=_LOOK_SECONDS)
+                self._check_not_released()
+                if stats["unanswered"] or stats["errors"]:
+                    await asyncio.wait([watch], timeout=LOOK_SECONDS)
+                else:
+                    await self._has_news.wait()
+                    stall = StallWatch(time.monotonic())  # the idle time is no part of a stall
                 self._check_not_released()
         finally:
             watch.cancel()

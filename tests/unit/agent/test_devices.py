@@ -200,7 +200,7 @@ async def test_finding_one_device_describes_no_other(devices, world, tmp_path) -
 @pytest.mark.virtual_time
 async def test_one_change_of_thread_finds_all_ended_devices(devices, world, monkeypatch) -> None:
     serve_120(devices, world)
-    world.ended, devices._revive = lambda export: export in (5, 77), AsyncMock()
+    devices._node, devices._revive = Mock(ended_devices=lambda: {5, 77}), AsyncMock()
     to_thread = AsyncMock(side_effect=lambda work, *arguments: work(*arguments))
     monkeypatch.setattr(asyncio, "to_thread", to_thread)
     async with devices._exclusively(5):  # it is being detached
@@ -208,3 +208,18 @@ async def test_one_change_of_thread_finds_all_ended_devices(devices, world, monk
             await asyncio.wait_for(devices._look_after(), 3)
     assert to_thread.await_count == 1
     devices._revive.assert_awaited_once_with(devices._served[77])
+
+
+@pytest.mark.virtual_time
+async def test_the_pool_is_watched_only_for_devices_with_errors(
+    devices, world, monkeypatch
+) -> None:
+    serve_120(devices, world)
+    devices._node, devices._look_at_pool = Mock(device_errors=lambda: {77: 3}), AsyncMock()
+    to_thread = AsyncMock(side_effect=lambda work, *arguments: work(*arguments))
+    monkeypatch.setattr(asyncio, "to_thread", to_thread)
+    with pytest.raises(TimeoutError):
+        await asyncio.wait_for(devices._watch_pools(), 3)
+    assert to_thread.await_count == 1
+    failing = devices._served[77]
+    devices._look_at_pool.assert_awaited_once_with(failing, failing.full_pool.look)
