@@ -42,6 +42,9 @@ struct IoRequest : base::ListHook {
   // kWrite, instead of `iov`: pooled buffers of kIoBytesMax bytes each (the last may be shorter),
   // unchanged until `done`. They are sent as they are; data in `iov` is copied once.
   std::span<const base::Buffer> buffers;
+  // kRead, optional: the pooled buffer that `iov` covers from its start. To save a copy, the device
+  // may replace it with one that holds the data and is no larger. `iov` is stale then.
+  base::Buffer* replaceable = nullptr;
   uint8_t* status_bits = nullptr;  // kBlockStatus: one bit per 4 KiB sector of the range (range
                                    // sector-aligned): 1 written
   uint64_t changed_since = 0;      // kBlockStatus: a snapshot's id; then 1 may differ from it

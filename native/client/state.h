@@ -171,7 +171,7 @@ struct VolumeClientState {
   void release(Piece* piece);
   void complete_read(Piece* piece, wire::Frame& frame);
   bool is_intact(const Piece& read, const wire::Frame& frame);
-  void deliver(Piece* read, const wire::Frame& frame);
+  void deliver(Piece* read, wire::Frame& frame);
 
   // skipping empty chunks (skipping.cc)
   void begin_skipping(IoRequest* request);

@@ -176,6 +176,7 @@ void VolumeClientState::open_window(IoRequest* request) {
 // A piece has a copy of what it writes; what no piece was made of is still in the owner's memory.
 void VolumeClientState::disown(IoRequest* request) {
   request->iov = {};
+  request->replaceable = nullptr;
   request->status_bits = nullptr;
   if (is_change(request->type) && !std::exchange(request->disowned_change, true))
     ++disowned_changes;
@@ -314,9 +315,16 @@ void VolumeClientState::complete_read(Piece* piece, wire::Frame& frame) {
   back_off(piece->copyset);
 }
 
-void VolumeClientState::deliver(Piece* read, const wire::Frame& frame) {
-  copy_to_iov(read->request->iov, read->request_at,
-              frame.payload.bytes().subspan(read->crop_bytes, read->wanted_bytes));
+// The payload has been verified. A small one lies in the connection's own buffer, and is copied.
+void VolumeClientState::deliver(Piece* read, wire::Frame& frame) {
+  const IoRequest& request = *read->request;
+  const bool is_whole_answer = read->wanted_bytes == request.bytes && read->bytes == request.bytes;
+  if (request.replaceable && is_whole_answer && read->bytes >= wire::kDirectPayloadBytes) {
+    *request.replaceable = frame.payload.keep();
+  } else {
+    copy_to_iov(request.iov, read->request_at,
+                frame.payload.bytes().subspan(read->crop_bytes, read->wanted_bytes));
+  }
   finish_piece(read, Code::kOk);
 }
 

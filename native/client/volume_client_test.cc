@@ -289,6 +289,73 @@ TEST_F(VolumeClientTest, DamagedDataIsReadAgain) {
   EXPECT_EQ(client->stats().checksum_failures, 2u);
 }
 
+// A read into a pooled buffer that the client may replace. That buffer is filled with 9.
+struct PooledRead : Io {
+  base::Buffer offered, buffer;
+  PooledRead(base::BufferPool& pool, uint64_t offset, uint64_t count)
+      : offered(pool.take(count)), buffer(offered) {
+    std::ranges::fill(offered.span(), std::byte{9});
+    set(IoType::kRead, offset, count);
+    part.iov_base = offered.data();
+    replaceable = &buffer;
+  }
+  bool holds(int value) const {
+    return std::ranges::equal(buffer.bytes(), Bytes(bytes, static_cast<std::byte>(value)));
+  }
+  bool was_copied() const { return offered.data()[0] != std::byte{9}; }
+};
+
+TEST_F(VolumeClientTest, OnlyALargeReadOfOnePieceIsHandedOverWithoutACopy) {
+  open();
+  ASSERT_EQ(run(IoType::kWrite, kChunkBytes - kIoBytesMax, uint64_t{2} * kIoBytesMax, 1),
+            Code::kOk);
+  const auto is_copied = [&](uint64_t offset, uint64_t bytes) {
+    PooledRead read(pool, offset, bytes);
+    client->submit(&read);
+    EXPECT_EQ(wait(read), Code::kOk);
+    EXPECT_TRUE(read.holds(1)) << offset << " " << bytes;
+    return read.was_copied();
+  };
+  EXPECT_FALSE(is_copied(kChunkBytes, kIoBytesMax));
+  EXPECT_FALSE(is_copied(kChunkBytes + kSectorBytes, kBlockBytes));
+  EXPECT_TRUE(is_copied(kChunkBytes, kSectorBytes));
+  EXPECT_TRUE(is_copied(kChunkBytes + 512, kBlockBytes));
+  EXPECT_TRUE(is_copied(kChunkBytes, kBlockBytes + 512));
+  EXPECT_TRUE(is_copied(kChunkBytes - kBlockBytes, uint64_t{2} * kBlockBytes));
+}
+
+TEST_F(VolumeClientTest, DamagedDataIsNotHandedOver) {
+  open();
+  ASSERT_EQ(run(IoType::kWrite, 0, kIoBytesMax, 1), Code::kOk);
+  int bad = 2;
+  stores[0]->decide = [&](const FakeStore::Request& request) {
+    const bool damages = request.type == wire::FrameType::kRead && bad-- > 0;
+    return FakeStore::Decision{damages ? Answer::kBadData : Answer::kNormal};
+  };
+  PooledRead read(pool, 0, kIoBytesMax);
+  client->submit(&read);
+  EXPECT_EQ(wait(read), Code::kOk);
+  EXPECT_TRUE(read.holds(1));
+  EXPECT_FALSE(read.was_copied());
+  EXPECT_EQ(client->stats().checksum_failures, 2u);
+  stores[0]->decide = nullptr;
+}
+
+TEST_F(VolumeClientTest, ADisownedOrFencedReadGetsNoBuffer) {  // R12
+  open();
+  ASSERT_EQ(run(IoType::kWrite, 0, kIoBytesMax, 1), Code::kOk);
+  PooledRead disowned(pool, 0, kIoBytesMax), fenced(pool, 0, kIoBytesMax);
+  client->submit(&disowned);
+  client->disown(&disowned);
+  EXPECT_EQ(wait(disowned), Code::kOk);
+  client->submit(&fenced);
+  client->lose();
+  EXPECT_EQ(wait(fenced), Code::kFenced);
+  loop.run_for(20 * kMillisecond);  // the answer arrives
+  EXPECT_TRUE(disowned.holds(9));
+  EXPECT_TRUE(fenced.holds(9));
+}
+
 TEST_F(VolumeClientTest, RefusalsAreRepeatedOrPassedUp) {
   open();
   ASSERT_EQ(run(IoType::kWrite, 0, 4096, 1), Code::kOk);

@@ -181,7 +181,7 @@ void FuseExport::reply(Request* request, int error) {
     request->with_data = false;
     ++stats_.errors;
   }
-  const size_t data_bytes = request->with_data ? request->part.iov_len : 0;
+  const size_t data_bytes = request->with_data ? request->bytes : 0;
   request->out.len = static_cast<uint32_t>(sizeof request->out + request->body_bytes + data_bytes);
   request->out.error = -error;
   request->out.unique = request->unique;
@@ -194,7 +194,7 @@ void FuseExport::send(Request* request) {
   size_t count = 0;
   parts[count++] = {&request->out, sizeof request->out};
   if (request->body_bytes) parts[count++] = {request->body.data(), request->body_bytes};
-  if (request->with_data) parts[count++] = request->part;
+  if (request->with_data) parts[count++] = {request->data.data(), request->bytes};
   request->reply_op.owner = request;
   request->reply_op.done = [](io::Op* op) {
     auto* mine = static_cast<Request*>(op->owner);
@@ -211,6 +211,7 @@ void FuseExport::sent(Request* request) {
     case EINTR:
     case EAGAIN:
     case ENOMEM:
+      move_to_prepared_buffer(request);
       unsent_.push_back(request);
       return loop_.arm(&later_timer_, loop_.now_ns() + kPauseNs);
     case ENODEV:
@@ -225,6 +226,16 @@ void FuseExport::sent(Request* request) {
                 {{"error", int64_t{error}}, {"opcode", uint64_t{request->opcode}}});
   }
   release(request);
+}
+
+// The device may have handed over a buffer of a size that prepare() does not provide. Such buffers
+// must not pile up in replies that wait, because the system is short of memory then.
+void FuseExport::move_to_prepared_buffer(Request* request) {
+  if (request->data.capacity() == request->held_bytes) return;
+  base::Buffer prepared = pool_.take(request->held_bytes);
+  prepared.resize(request->data.size());
+  std::ranges::copy(request->data.bytes(), prepared.data());
+  request->data = std::move(prepared);
 }
 
 void FuseExport::send_again() {

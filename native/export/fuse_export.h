@@ -68,7 +68,7 @@ class FuseExport {
     uint64_t unique = 0;
     uint32_t opcode = 0;
     uint64_t held_bytes = 0;
-    base::Buffer data;  // of a read or write
+    base::Buffer data;  // of a read or write; the device may replace that of a read
     iovec part{};
     io::Op reply_op;
     std::array<iovec, 3> reply_parts{};
@@ -96,6 +96,7 @@ class FuseExport {
   }
   void send(Request* request);
   void sent(Request* request);
+  void move_to_prepared_buffer(Request* request);
   void send_again();
   void release(Request* request);
   void close_if_idle();

@@ -197,6 +197,17 @@ TEST_F(FuseExportTest, ReadsAndWrites) {
   EXPECT_EQ(write(0, Bytes(), 0).error, 0);
 }
 
+TEST_F(FuseExportTest, RepliesFromTheBufferThatTheDeviceHandsOver) {
+  device_.hands_over_from = &pool_;
+  std::mt19937 random(1);
+  std::ranges::generate(device_.data(), [&] { return static_cast<std::byte>(random()); });
+  for (const uint32_t bytes : {64u << 10, (128u << 10) + 4096, 1u << 20}) {
+    const auto first = device_.data().begin() + bytes;
+    EXPECT_TRUE(read(bytes, bytes).body == Bytes(first, first + bytes)) << bytes;
+  }
+  EXPECT_EQ(device_.handed_over, 3u);
+}
+
 TEST_F(FuseExportTest, DiscardsAndZeroes) {
   write(0, Bytes(1 << 20, std::byte{1}), 1 << 20);
   fuse_fallocate_in in{};

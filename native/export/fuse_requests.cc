@@ -207,6 +207,7 @@ void FuseExport::submit(Request* request, IoType type, uint64_t offset_bytes, ui
   if (type != IoType::kWriteZeroes) request->no_unmap = false;
   request->iov = {};
   request->buffers = {};
+  request->replaceable = type == IoType::kRead ? &request->data : nullptr;
   if (type == IoType::kRead) request->iov = {&request->part, 1};
   if (type == IoType::kWrite) request->buffers = {&request->data, 1};
   request->owner = request;

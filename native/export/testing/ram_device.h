@@ -43,9 +43,10 @@ class RamDevice final : public client::BlockDevice {
   std::vector<std::byte>& data() { return data_; }
   bool written(uint64_t sector) const { return written_[sector]; }
 
-  bool hold = false;      // answers nothing until let_go()
-  Code fail = Code::kOk;  // everything
-  uint64_t submitted = 0, inflight = 0, inflight_max = 0;
+  bool hold = false;                            // answers nothing until let_go()
+  Code fail = Code::kOk;                        // everything
+  base::BufferPool* hands_over_from = nullptr;  // it replaces the buffers of reads that allow it
+  uint64_t submitted = 0, inflight = 0, inflight_max = 0, handed_over = 0;
 
  private:
   Code perform(const client::IoRequest& r) {
@@ -60,6 +61,12 @@ class RamDevice final : public client::BlockDevice {
     std::byte* at = data_.data() + r.offset_bytes;
     switch (r.type) {
       case IoType::kRead:
+        if (hands_over_from && r.replaceable) {
+          *r.replaceable = hands_over_from->take(r.bytes);
+          std::copy_n(at, r.bytes, r.replaceable->data());
+          ++handed_over;
+          break;
+        }
         for (const iovec& part : r.iov) {
           std::memcpy(part.iov_base, at, part.iov_len);
           at += part.iov_len;
