@@ -27,6 +27,32 @@ constexpr uint16_t sector_mask(uint32_t first, uint32_t count) {
   return static_cast<uint16_t>(((1u << count) - 1) << first);
 }
 
+// The sectors of a read that must come from the device.
+uint16_t wanted_of(const ReadOp& op) {
+  return op.seen.written & sector_mask(op.first_sector, op.sectors) & ~op.skipped;
+}
+
+// Lays out the memory for so many sectors from `first` on. Each skipped sector gets memory of its
+// own, because Btrfs and dm-integrity verify what they have read in place.
+std::span<const iovec> scatter(ReadOp& op, uint32_t first, uint32_t count) {
+  size_t parts = 0, discarded_bytes = 0;
+  for (uint32_t sector = first; sector < first + count;) {
+    const uint32_t ahead = uint32_t{op.skipped} >> sector;
+    const bool skips = ahead & 1;
+    const auto alike = static_cast<uint32_t>(std::countr_zero(skips ? ~ahead : ahead));
+    const uint32_t run = std::min(alike, first + count - sector);
+    const size_t bytes = size_t{run} * kSectorBytes;
+    if (skips) {
+      op.iov[parts++] = {op.discarded.data() + discarded_bytes, bytes};
+      discarded_bytes += bytes;
+    } else {
+      op.iov[parts++] = {op.into.data() + size_t{sector - op.first_sector} * kSectorBytes, bytes};
+    }
+    sector += run;
+  }
+  return std::span(op.iov).first(parts);
+}
+
 }  // namespace
 
 // --- reads
@@ -34,6 +60,7 @@ constexpr uint16_t sector_mask(uint32_t first, uint32_t count) {
 void ChunkStore::read(ReadOp* op) {
   assert(op->sectors > 0 && op->first_sector + op->sectors <= kSectorsPerBlock);
   assert(op->into.size() == size_t{op->sectors} * kSectorBytes && op->block < kBlocksPerChunk);
+  assert((op->skipped & ~sector_mask(op->first_sector, op->sectors)) == 0);
   op->store = this;
   op->attempts = 0;
   op->hold.page = page_id(op->copyset, op->chunk, op->block);
@@ -48,10 +75,9 @@ void State::start_read(ReadOp* op) {
     return complete_later(op, -EILSEQ);
   }
   op->seen = state_of(page, slot);
-  const uint16_t wanted = op->seen.written & sector_mask(op->first_sector, op->sectors);
+  const uint16_t wanted = wanted_of(*op);
   if (wanted == 0) {
-    std::memset(op->into.data(), 0, op->into.size());
-    if (op->crcs) std::fill_n(op->crcs, op->sectors, base::crc32c_zero_sector());
+    check_read(op);  // it only fills in zeros
     store->release_checksums(&op->hold);
     return complete_later(op, 0);
   }
@@ -75,18 +101,21 @@ void State::start_read(ReadOp* op) {
 }
 
 // A whole block takes one operation, from the first to the last written sector: what lies between
-// belongs to the block anyway. Cells that lie apart are read one after the other.
+// belongs to the block anyway. Cells that lie apart are read one after the other. Skipped sectors
+// at the edges are read too, so that the kernel can join the operation with that of the next block.
 void State::read_run(ReadOp* op) {
+  if (op->skipped != 0 && op->seen.packed == 0) {
+    op->left |= op->skipped;
+    op->discarded = pool.take(static_cast<size_t>(std::popcount(op->skipped)) * kSectorBytes);
+  }
   const auto first = static_cast<uint32_t>(std::countr_zero(op->left));
   const uint32_t count = op->seen.packed ? op->seen.run_length(op->left)
                                          : static_cast<uint32_t>(std::bit_width(op->left)) - first;
   op->left &= ~sector_mask(first, count);
-  op->iov = {op->into.data() + (first - op->first_sector) * kSectorBytes,
-             size_t{count} * kSectorBytes};
   op->file_op.done = on_read;
   op->file_op.owner = op;
   op->file_op.offset_bytes = geometry.cell_offset(op->seen.of(first));
-  op->file_op.iov = {&op->iov, 1};
+  op->file_op.iov = scatter(*op, first, count);
   file.read(&op->file_op);
 }
 
@@ -113,6 +142,7 @@ void State::on_read(io::Op* file_op) {
 void State::end_read(ReadOp* op) {
   if (--op->running != 0) return;
   unpin(op->seen);
+  op->discarded = {};
   if (op->file_op.result < 0) {
     ++read_errors;
     return finish_read(op, op->file_op.result);
@@ -134,8 +164,7 @@ void State::end_read(ReadOp* op) {
 bool State::expect_current(ReadOp* op, BlockChecksums& out) {
   const Page* page = find_page(op->hold.page);
   const uint32_t slot = op->block % kBlocksPerPage;
-  const uint16_t wanted = op->seen.written & sector_mask(op->first_sector, op->sectors);
-  return state_of(page, slot) == op->seen && checksums.get(*page, slot, wanted, out) == 0;
+  return state_of(page, slot) == op->seen && checksums.get(*page, slot, wanted_of(*op), out) == 0;
 }
 
 void State::finish_read(ReadOp* op, int32_t result) {
@@ -148,6 +177,7 @@ void State::finish_read(ReadOp* op, int32_t result) {
 bool State::check_read(ReadOp* op) {
   for (uint8_t i = 0; i < op->sectors; ++i) {
     const uint8_t sector = op->first_sector + i;
+    if (op->skipped >> sector & 1) continue;
     auto bytes = op->into.subspan(size_t{i} * kSectorBytes, kSectorBytes);
     if (!(op->seen.written >> sector & 1)) {
       std::memset(bytes.data(), 0, bytes.size());

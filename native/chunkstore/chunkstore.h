@@ -135,11 +135,16 @@ struct ReadOp : io::Op {  // result 0, -EILSEQ (a CRC does not match: `bad_secto
   std::span<std::byte> into;  // sectors * kSectorBytes, 4 KiB-aligned
   uint32_t* crcs =
       nullptr;  // out: CRC per sector (zero sector's CRC for unwritten ones); may be null
+  // A mask of the block's sectors that the caller does not need. The device reads them, so that a
+  // whole block takes one operation, but they are not verified. Their part of `into` and `crcs` is
+  // not touched. A device error in them fails the read.
+  uint16_t skipped = 0;
   bool background = false;  // as in ChecksumHold
   uint8_t bad_sector = 0;
   // of the store:
   io::FileOp file_op;
-  iovec iov{};
+  std::array<iovec, kSectorsPerBlock> iov{};
+  base::Buffer discarded;  // receives the skipped sectors
   BlockState seen;
   BlockChecksums expected{};
   uint16_t left = 0;  // sectors that are still to be read

@@ -266,7 +266,11 @@ void Disk::submit(io::LoopBackend* loop, int64_t handle, Kind kind, io::FileOp* 
     if (kind == Kind::kWrite) inflight.checksum = checksum(op->iov, next_id_);
   }
   ++item.inflight;
-  if (kind == Kind::kRead) item.reads.begin(loop->loop->now_ns());
+  if (kind == Kind::kRead) {
+    item.reads.begin(loop->loop->now_ns());
+    if (inflight.offset != last_read_end_) ++scattered_reads_;
+    last_read_end_ = inflight.offset + inflight.bytes;
+  }
   if (kind == Kind::kWrite) item.writes.begin(loop->loop->now_ns());
   const uint64_t id = next_id_++;
   const uint64_t delay =

@@ -150,6 +150,8 @@ class Disk {
   uint64_t syncs() const { return syncs_; }
   uint64_t torn_writes() const { return torn_writes_; }
   uint64_t writes() const { return writes_; }
+  // Reads that do not continue the one before. The kernel would join the others with that one.
+  uint64_t scattered_reads() const { return scattered_reads_; }
   uint64_t used_bytes() const;
 
   // Of the implementation of io.h.
@@ -215,6 +217,7 @@ class Disk {
   std::deque<Unsettled> unsettled_;  // of the lossy path
   std::string refused_path_;
   uint64_t reads_ = 0, silent_from_ = 0, silent_to_ = 0;
+  uint64_t scattered_reads_ = 0, last_read_end_ = 0;
   uint64_t refused_from_ = 0, refused_to_ = 0, refuse_until_ = 0;
   double lost_chance_ = 0, misdirected_chance_ = 0;
   bool damaged_ = false, reverted_ = false;

@@ -1,6 +1,7 @@
 #include "native/copyset/sectors/reader.h"
 
 #include <algorithm>
+#include <bit>
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
@@ -66,23 +67,76 @@ void SectorReader::add(SectorRead& read, uint32_t first_sector, uint32_t sectors
 
 void SectorReader::add_view(SectorRead& read, const Layer& top, uint32_t first_sector,
                             uint32_t sectors, uint32_t slot) {
-  const uint32_t end = first_sector + sectors;
-  for (uint32_t sector = first_sector; sector < end;) {
-    const uint32_t block = sector / kSectorsPerBlock;
-    const uint32_t block_end = std::min(end, (block + 1) * kSectorsPerBlock);
-    const BlockView view = view_through(store_, *read.copyset, &top, read.chunk.chunk, block,
-                                        mask_in_block(first_sector, sectors, block));
-    while (sector < block_end) {
-      const LayerId layer = view.layers[sector % kSectorsPerBlock];
-      uint32_t run = 1;
-      while (layer != 0 && sector + run < block_end &&
-             view.layers[(sector + run) % kSectorsPerBlock] == layer)
-        ++run;
-      const uint32_t into = slot + sector - first_sector;
-      layer != 0 ? add_from_layer(read, layer, sector, run, into) : fill_with_zeros(read, into);
-      sector += run;
-    }
+  const uint32_t slot_shift = slot - first_sector;
+  for (uint32_t block = first_sector / kSectorsPerBlock;
+       block * kSectorsPerBlock < first_sector + sectors; ++block)
+    add_block_of_view(read, top, block, mask_in_block(first_sector, sectors, block), slot_shift);
+  add_stored_parts(read, slot_shift);
+}
+
+// Adds the zeros and what the overlay has, and leaves the rest in `stored_parts_`.
+void SectorReader::add_block_of_view(SectorRead& read, const Layer& top, uint32_t block,
+                                     uint16_t wanted, uint32_t slot_shift) {
+  const uint32_t start = block * kSectorsPerBlock;
+  const BlockView view = view_through(store_, *read.copyset, &top, read.chunk.chunk, block, wanted);
+  for (uint32_t zeros = wanted & ~view.data; zeros != 0; zeros &= zeros - 1)
+    fill_with_zeros(read, start + std::countr_zero(zeros) + slot_shift);
+  const size_t parts_before = stored_parts_.size();
+  for (uint16_t left = view.data; left != 0;) {
+    const LayerId layer = view.layers[std::countr_zero(left)];
+    const uint16_t mask = view.sectors_of(layer);
+    left &= ~mask;
+    const uint16_t logged =
+        mask & read.copyset->overlay.cover({layer, read.chunk.chunk}, block, {}).data;
+    each_run(logged, [&](uint32_t first, uint32_t count) {
+      add_from_layer(read, layer, start + first, count, start + first + slot_shift);
+      return true;
+    });
+    if (const uint16_t stored = mask & ~logged) stored_parts_.push_back({layer, block, stored});
   }
+  const auto parts = std::span(stored_parts_).subspan(parts_before);
+  if (parts.empty()) return;
+  StoredPart& largest = *std::ranges::max_element(
+      parts, {}, [](const StoredPart& part) { return std::popcount(part.mask); });
+  const chunkstore::BlockState state = store_.chunks.block_state(
+      read.copyset->id, {largest.layer, read.chunk.chunk}, static_cast<uint16_t>(block));
+  if (state.packed == 0) largest.physical = state.physical;
+}
+
+void SectorReader::add_stored_parts(SectorRead& read, uint32_t slot_shift) {
+  std::ranges::sort(stored_parts_, {},
+                    [](const StoredPart& part) { return std::pair(part.layer, part.block); });
+  for (size_t i = 0; i < stored_parts_.size(); ++i) {
+    const StoredPart& part = stored_parts_[i];
+    uint16_t span = part.mask;
+    if (part.physical != 0) {
+      const bool joins_previous = i > 0 && stored_parts_[i - 1].lies_before(part);
+      const bool joins_next =
+          i + 1 < stored_parts_.size() && part.lies_before(stored_parts_[i + 1]);
+      const uint32_t first = joins_previous ? 0 : std::countr_zero(part.mask);
+      const uint32_t end = joins_next ? kSectorsPerBlock : std::bit_width(part.mask);
+      span = mask_in_block(first, end - first, 0);
+    }
+    each_run(span, [&](uint32_t first, uint32_t count) {
+      const uint32_t sector = part.block * kSectorsPerBlock + first;
+      read_store(read, {part.layer, read.chunk.chunk}, sector, count, sector + slot_shift,
+                 span & ~part.mask);
+      return true;
+    });
+  }
+  stored_parts_.clear();
+}
+
+// Looks up the piece's sectors anew. Each run is added alone, so the skipped sectors are not read.
+void SectorReader::add_again(const ReadPiece& piece) {
+  if (piece.skipped == 0) return add(*piece.read, piece.sector, piece.sectors, piece.slot);
+  const uint32_t block = piece.sector / kSectorsPerBlock;
+  const uint16_t used = mask_in_block(piece.sector, piece.sectors, block) & ~piece.skipped;
+  each_run(used, [&](uint32_t first, uint32_t count) {
+    const uint32_t sector = block * kSectorsPerBlock + first;
+    add(*piece.read, sector, count, piece.slot + sector - piece.sector);
+    return true;
+  });
 }
 
 void SectorReader::add_from_layer(SectorRead& read, LayerId layer, uint32_t first_sector,
@@ -110,18 +164,25 @@ uint32_t SectorReader::add_from_store(SectorRead& read, const ChunkKey& chunk, u
   const uint32_t most = std::min(sectors_max, kSectorsPerBlock - sector % kSectorsPerBlock);
   uint32_t run = 1;
   while (run < most && !read.copyset->overlay.find(chunk, sector + run).present) ++run;
-  ReadPiece* piece = take_piece(read, ReadPiece::From::kStore, chunk, sector, run, slot);
+  read_store(read, chunk, sector, run, slot);
+  return run;
+}
+
+void SectorReader::read_store(SectorRead& read, const ChunkKey& chunk, uint32_t sector,
+                              uint32_t sectors, uint32_t slot, uint16_t skipped) {
+  ReadPiece* piece = take_piece(read, ReadPiece::From::kStore, chunk, sector, sectors, slot);
+  piece->skipped = skipped;
   chunkstore::ReadOp& op = piece->store_op;
   op.copyset = read.copyset->id;
   op.chunk = chunk;
   op.block = static_cast<uint16_t>(sector / kSectorsPerBlock);
   op.first_sector = static_cast<uint8_t>(sector % kSectorsPerBlock);
-  op.sectors = static_cast<uint8_t>(run);
+  op.sectors = static_cast<uint8_t>(sectors);
+  op.skipped = skipped;
   op.into = piece->bytes();
   op.crcs = &read.crcs[slot];
   op.background = read.background;
   store_.chunks.read(&op);
-  return run;
 }
 
 uint32_t SectorReader::add_from_wal(SectorRead& read, const ChunkKey& chunk, uint32_t sector,
@@ -197,6 +258,7 @@ ReadPiece* SectorReader::take_piece(SectorRead& read, ReadPiece::From from, cons
   piece->sector = sector;
   piece->sectors = sectors;
   piece->slot = slot;
+  piece->skipped = 0;
   ++read.pieces_left;
   return piece;
 }
@@ -208,6 +270,11 @@ void SectorReader::piece_done(ReadPiece* piece, int32_t result) {
   // The chunk store verifies its own reads.
   if (result >= 0 && piece->from != ReadPiece::From::kStore && !matches_checksums(*piece))
     result = -EILSEQ;
+  // The error may lie in a skipped sector. If it does not, the second read finds it for the repair.
+  if (result < 0 && piece->skipped != 0) {
+    if (read.code != Code::kNoCopyset) add_again(*piece);
+    return release_piece(piece);
+  }
   if (result < 0 && may_have_moved(*piece) && has_left_layer(*piece)) return end_piece(piece);
   if (result == -EILSEQ && physical != 0 && has_left_block(*piece, physical)) {
     if (read.of_view)
@@ -233,6 +300,7 @@ bool SectorReader::may_have_moved(const ReadPiece& piece) const {
 bool SectorReader::has_left_layer(const ReadPiece& piece) const {
   const SectorRead& read = *piece.read;
   for (uint32_t sector = piece.sector; sector < piece.sector + piece.sectors; ++sector) {
+    if (piece.skips(sector)) continue;
     const uint32_t within = sector % kSectorsPerBlock;
     const BlockView view = view_of(store_, *read.copyset, read.chunk, sector / kSectorsPerBlock,
                                    static_cast<uint16_t>(1u << within));
@@ -245,6 +313,7 @@ bool SectorReader::has_left_layer(const ReadPiece& piece) const {
 bool SectorReader::is_current(const ReadPiece& piece) const {
   const SectorRead& read = *piece.read;
   for (uint32_t i = 0; i < piece.sectors; ++i) {
+    if (piece.skips(piece.sector + i)) continue;
     const SectorState now = sector_state(store_, *read.copyset, piece.chunk, piece.sector + i);
     if (now.crc != read.crcs[piece.slot + i]) return false;
   }
@@ -254,8 +323,7 @@ bool SectorReader::is_current(const ReadPiece& piece) const {
 // The chunk store and Repair both deliver what the layer holds when they last look. That is zeros
 // if the sectors have moved to another layer.
 void SectorReader::end_piece(ReadPiece* piece) {
-  if (may_have_moved(*piece) && !is_current(*piece))
-    add(*piece->read, piece->sector, piece->sectors, piece->slot);
+  if (may_have_moved(*piece) && !is_current(*piece)) add_again(*piece);
   release_piece(piece);
 }
 

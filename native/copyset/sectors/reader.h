@@ -5,6 +5,11 @@
 // Invariants: every sector that comes from a device is verified against its checksum (R11). A read
 // of a view starts again for the sectors that have moved to another layer meanwhile (R15).
 // It does not allocate once its pool of pieces has grown.
+//
+// Below snapshots, a range is a patchwork of layers. To keep the disk requests few, the layer with
+// most sectors of a block is read in one piece that skips the others, and each layer's pieces are
+// issued in order, so that the kernel joins neighbours. The device thus reads at most twice the
+// blocks' size. A skipped sector is never returned, and an error in one does not fail the read.
 #pragma once
 
 #include <algorithm>
@@ -63,6 +68,7 @@ struct ReadPiece {
   uint32_t slot = 0, sectors = 0;
   uint32_t sector = 0;        // the first one, in the chunk
   uint32_t repairs_left = 0;  // for the repairer's use
+  uint16_t skipped = 0;       // as in chunkstore::ReadOp. The repairer gets no piece that skips
   From from = From::kStore;
   chunkstore::ReadOp store_op;
   wal::ReadOp wal_op;
@@ -70,6 +76,7 @@ struct ReadPiece {
   iovec block_iov{};
   uint32_t pinned_block = 0;  // kPayloadBlock
 
+  bool skips(uint32_t of_chunk) const { return skipped >> (of_chunk % kSectorsPerBlock) & 1; }
   std::span<std::byte> bytes() const { return {read->slot(slot), sectors * size_t{kSectorBytes}}; }
 };
 
@@ -101,8 +108,28 @@ class SectorReader {
   bool idle() const { return reads_.empty(); }
 
  private:
+  // The sectors of one block that a view takes from one layer in the chunk store.
+  struct StoredPart {
+    LayerId layer = 0;
+    uint32_t block = 0;
+    uint16_t mask = 0;
+    uint32_t physical = 0;  // not 0: the part is read in one piece from this whole block
+
+    bool lies_before(const StoredPart& next) const {
+      return layer == next.layer && block + 1 == next.block && physical != 0 &&
+             physical + 1 == next.physical;
+    }
+  };
+
   void add_view(SectorRead& read, const Layer& top, uint32_t first_sector, uint32_t sectors,
                 uint32_t slot);
+  // In both, the slot of a sector is its number in the chunk plus `slot_shift`, modulo 2^32.
+  void add_block_of_view(SectorRead& read, const Layer& top, uint32_t block, uint16_t wanted,
+                         uint32_t slot_shift);
+  void add_stored_parts(SectorRead& read, uint32_t slot_shift);
+  void add_again(const ReadPiece& piece);
+  void read_store(SectorRead& read, const ChunkKey& chunk, uint32_t sector, uint32_t sectors,
+                  uint32_t slot, uint16_t skipped = 0);
   // Each takes the longest run from `sector` on that lies in one place, and returns its length.
   uint32_t add_from_store(SectorRead& read, const ChunkKey& chunk, uint32_t sector,
                           uint32_t sectors_max, uint32_t slot);
@@ -123,6 +150,7 @@ class SectorReader {
   base::List<SectorRead> reads_;  // in flight
   std::vector<std::unique_ptr<ReadPiece>> pieces_;
   std::vector<ReadPiece*> free_pieces_;
+  std::vector<StoredPart> stored_parts_;  // empty outside of add_view()
 };
 
 }  // namespace curve::copyset

@@ -15,6 +15,12 @@ struct BlockView {
   std::array<LayerId, kSectorsPerBlock> layers{};  // that have the sectors of `data`; otherwise 0
 
   uint16_t allocated() const { return data | missing; }  // the other sectors read as zeros
+  uint16_t sectors_of(LayerId layer) const {
+    uint16_t mask = 0;
+    for (uint32_t sector = 0; sector < kSectorsPerBlock; ++sector)
+      if (layers[sector] == layer) mask |= 1u << sector;
+    return mask;
+  }
 };
 
 // The sectors `wanted` of a block, as they are read through `top` and the layers below it.
