@@ -23,7 +23,8 @@ curve_test(copyset_test
           frontend/io_meter_test.cc frontend/near_test.cc frontend/rounds_test.cc frontend/skipping_test.cc layers/layers_test.cc
           layers/loading_test.cc layers/packing_test.cc repair/repair_load_test.cc
           repair/repair_test.cc repair/unreadable_test.cc
-          scrub/scrub_test.cc sectors/reader_test.cc server/format_test.cc server/links_test.cc
+          scrub/scrub_test.cc sectors/reader_test.cc server/catch_up_test.cc
+          server/format_test.cc server/links_test.cc
           server/log_damage_test.cc server/revert_test.cc server/silent_device_test.cc server/start_memory_test.cc
           space/full_stores_test.cc space/headroom_test.cc space/limits_test.cc space/log_room_test.cc state/fences_test.cc
           state/layers_table_test.cc state/overlay_test.cc

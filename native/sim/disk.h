@@ -146,6 +146,7 @@ class Disk {
   // Flips one bit of stable content that is not zeros; false when there is none.
   bool flip_bit(const std::string& path, uint64_t offset_min, uint64_t offset_max);
 
+  uint64_t reads() const { return reads_; }
   size_t in_flight() const { return inflight_.size(); }
   uint64_t syncs() const { return syncs_; }
   uint64_t torn_writes() const { return torn_writes_; }

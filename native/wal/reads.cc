@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cassert>
 #include <cstring>
+#include <utility>
+#include <vector>
 
 #include "native/base/crc32c.h"
 #include "native/wal/state.h"
@@ -71,7 +73,8 @@ void Wal::rewrite(RewriteOp* op) {
 }
 
 // Stages: the first sectors of the append; the rest of its header when that is longer; the payload
-// when it is not there yet.
+// when it is not there yet. Each stage tries the cache. If that attempt fails in any way, a second
+// one reads from the device alone, so only the device's own answer is ever reported as damage.
 struct RecordReadOp::Private {
   RecordReadOp* op = nullptr;
   Wal::State* state = nullptr;
@@ -81,8 +84,11 @@ struct RecordReadOp::Private {
   iovec iov{};
   base::Buffer bytes;  // of the append, from its start
   bool header_whole = false;
-  uint64_t payload_offset = 0;
+  bool may_use_cache = true;
+  std::vector<uint64_t> cached;  // the positions that this attempt got from the cache
 
+  void begin();
+  void end_attempt(int32_t result);
   void start(uint64_t offset, std::span<std::byte> into);
   void next();
   int32_t on_bytes();
@@ -96,17 +102,30 @@ void Wal::read_record(RecordReadOp* op) {
   const uint64_t position = Wal::place_position(op->place);
   if (!s.readable(position, kSectorBytes) || op->place % kSectorBytes == 0)
     return s.defer(op, position < s.head ? -ENODATA : -EINVAL);
-  op->payload = {};
   op->internal = std::make_shared<RecordReadOp::Private>();
   RecordReadOp::Private& p = *op->internal;
   p.op = op;
   p.state = &s;
   p.position = position;
   p.record = place_record(op->place);
-  const uint64_t end = std::min(s.anchor.segment_end(position), s.head);
-  p.bytes = s.pool.take(std::min(kFirstReadBytes, end - position));
   pin(position);
-  p.start(0, p.bytes.span());
+  p.begin();
+}
+
+void RecordReadOp::Private::begin() {
+  uint64_t most = may_use_cache ? state->read_cache.bytes_from(position) : 0;
+  if (most == 0) most = std::min(state->anchor.segment_end(position), state->head) - position;
+  op->payload = {};
+  header_whole = false;
+  bytes = state->pool.take(std::min(kFirstReadBytes, most));
+  start(0, bytes.span());
+}
+
+void RecordReadOp::Private::end_attempt(int32_t result) {
+  if (result == 0 || cached.empty()) return finish(result);
+  for (uint64_t each : std::exchange(cached, {})) state->read_cache.distrust(each);
+  may_use_cache = false;
+  begin();
 }
 
 void RecordReadOp::Private::start(uint64_t offset, std::span<std::byte> into) {
@@ -116,15 +135,19 @@ void RecordReadOp::Private::start(uint64_t offset, std::span<std::byte> into) {
   file_op.offset_bytes = state->anchor.file_offset(position) + offset;
   file_op.done = [](io::Op* file_op) {
     auto* p = static_cast<Private*>(file_op->owner);
-    if (file_op->result < 0) return p->finish(file_op->result);
+    if (file_op->result < 0) return p->end_attempt(file_op->result);
     p->next();
   };
-  state->file.read(&file_op);
+  if (may_use_cache && state->read_cache.read(position + offset, &file_op)) {
+    cached.push_back(position + offset);
+  } else {
+    state->file.read(&file_op);
+  }
 }
 
 void RecordReadOp::Private::next() {
   int32_t result = op->payload ? check_payload() : on_bytes();
-  if (result != -EAGAIN) finish(result);
+  if (result != -EAGAIN) end_attempt(result);
 }
 
 // -EAGAIN: another read was started.

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "native/wal/format.h"
+#include "native/wal/read_cache.h"
 #include "native/wal/wal.h"
 
 namespace curve::wal {
@@ -87,6 +88,8 @@ struct Wal::State {
   iovec anchor_iov{};
   int anchor_slot = 0;
   io::Op* releasing = nullptr;
+
+  ReadCache read_cache{*this};  // of read_record
 
   // wal.cc
   void set_up();
