@@ -108,6 +108,7 @@ def temporary_cluster(
     wal_devices: Sequence[Path] = (),
     place: Callable[[LocalCluster], None] | None = None,
     disk_timeout_seconds: int = 0,
+    keep: Path | None = None,
 ) -> Iterator[LocalCluster]:
     """A cluster in a new directory in `parent` or $TMPDIR, by default with three metaservers.
 
@@ -115,6 +116,7 @@ def temporary_cluster(
     `options`: of each store, a TOML table (docs/reference/settings.md).
     `data_devices`, `wal_devices`: one for each chunkserver, which takes it instead of a file.
     `place`: may change the addresses in the cluster's files before anything starts.
+    `keep`: the directory to use instead. It stays, and a cluster in it is started as it is.
     """
     keys: dict[str, str | int] = {}
     if preallocation:
@@ -125,27 +127,30 @@ def temporary_cluster(
         keys["disk_timeout_seconds"] = disk_timeout_seconds
     if options:
         keys["options"] = options
-    made = tempfile.mkdtemp(prefix="curve-bench-", dir=parent)
+    made = keep or tempfile.mkdtemp(prefix="curve-bench-", dir=parent)
     local = LocalCluster(ClusterDirectory(made), copysets, _STEP_SECONDS)
     description = None
     try:
         local.directory.make()
         with local.locked():
-            if keyring:
-                write_file(local.directory.secret_file, keyring)
-            try:
-                description = local.describe(metaservers, chunkservers, store_bytes)
-            except NoSpaceError as error:  # Its remedy fits only `curve up`.
-                raise NoSpaceError(error.message, f"{_LARGER_DISK}.") from None
-            for number, chunkserver in enumerate(description.chunkservers):
-                if data_devices:
-                    keys |= {"data_device": f'"{data_devices[number]}"', "data_bytes": 0}
-                if wal_devices:
-                    keys["wal_device"] = f'"{wal_devices[number]}"'
-                configure(local.directory.config_file(chunkserver.name), keys)
-            if place:
-                place(local)
+            if local.directory.exists:
                 description = local.directory.load()
+            else:
+                if keyring:
+                    write_file(local.directory.secret_file, keyring)
+                try:
+                    description = local.describe(metaservers, chunkservers, store_bytes)
+                except NoSpaceError as error:  # Its remedy fits only `curve up`.
+                    raise NoSpaceError(error.message, f"{_LARGER_DISK}.") from None
+                for number, chunkserver in enumerate(description.chunkservers):
+                    if data_devices:
+                        keys |= {"data_device": f'"{data_devices[number]}"', "data_bytes": 0}
+                    if wal_devices:
+                        keys["wal_device"] = f'"{wal_devices[number]}"'
+                    configure(local.directory.config_file(chunkserver.name), keys)
+                if place:
+                    place(local)
+                    description = local.directory.load()
             local.start_missing(description)
             with observer.progress() as progress:
                 local.wait_ready(description, progress)
@@ -154,6 +159,7 @@ def temporary_cluster(
         if description is not None:
             with contextlib.suppress(CurveError):
                 LocalAgent(local.directory, own=True).stop()
-            local.stop(description)
-        shutil.rmtree(made, ignore_errors=True)
+            local.stop(local.directory.load())  # The caller may have added chunkservers.
+        if keep is None:
+            shutil.rmtree(made, ignore_errors=True)
         os.sync()  # ext4 gives the space to others only once the removal is on the disk

@@ -124,3 +124,19 @@ def test_an_everyday_row_is_measured(row: str, count: int) -> None:
 
 def test_an_everyday_row_asks_for_its_release() -> None:
     assert "--against" in run_benchmark("everyday", "sustained").stderr
+def test_an_aged_cluster_is_measured_and_used_again(tmp_path: Path) -> None:
+    common = ("year", "--runs=1", "--seconds=1", f"--keep={tmp_path / 'c'}")
+    sizes = ("--volumes=8", "--busy=4", "--snapshots=2")
+    data = benchmark_report(*common, *sizes, "--only=data", seconds=900)
+    assert [figure["name"] for figure in data["figures"]] == [
+        f"{phase}_{measure}"
+        for phase in ("alone", "backup", "move", "rebuild")
+        for measure in ("rate", "p99")
+    ]
+    control = benchmark_report(*common, "--only=control", seconds=900)
+    kinds = {figure["name"].split()[0] for figure in control["figures"]}
+    assert kinds == {"idle", "curve", "GET", "CSI"}
+    for report in (data, control):
+        assert (report["volumes"], report["busy"], report["snapshots"]) == (8, 4, 2)
+        assert 0.75 < report["full_share"] < 0.85
+        assert all(figure["measured"] > 0 < figure["baseline"] for figure in report["figures"])

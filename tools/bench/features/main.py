@@ -24,6 +24,7 @@ from bench.features.commands import (
     terabytes,
     tls,
     vhost_user,
+    year,
 )
 
 app = typer.Typer(
@@ -41,6 +42,7 @@ app.command("snapshots")(snapshots.run)
 app.command("terabytes")(terabytes.run)
 app.command("backups")(backups.run)
 app.command("mirror")(mirror.run)
+app.command("year")(year.run)
 app.command("qos")(qos.run)
 app.command("tls")(tls.run)
 app.command("vhost-user")(vhost_user.run)

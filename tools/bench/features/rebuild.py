@@ -156,7 +156,7 @@ def _measure(
         _until(lambda: cluster.status().recovery.running > 0, "no replica is rebuilt")
         noticed = time.monotonic_ns()
         _until(
-            lambda: _is_whole(cluster, info.store_id),
+            lambda: is_whole(cluster, info.store_id),
             "there is no full replication again",
             _POLL_MEANWHILE_SECONDS,
         )
@@ -217,7 +217,7 @@ def _longest_ended(loads: Sequence[Writer | Reader], begin: int, end: int) -> fl
     return max(_ended(loads, begin, end), default=end - begin) / 1e6
 
 
-def _is_whole(cluster: Cluster, gone: str) -> bool:
+def is_whole(cluster: Cluster, gone: str) -> bool:
     """Every copyset has as many replicas that serve as it should, none of them on `gone`."""
     recovery = cluster.status().recovery
     if recovery.running or recovery.queued:
@@ -273,12 +273,12 @@ class Content:
     def check(self, volume: Volume) -> list[str]:
         """A sentence for each piece that is not as it was written."""
 
-        def is_whole(number: int) -> bool:
+        def is_intact(number: int) -> bool:
             read = volume.read(number * PIECE_BYTES, PIECE_BYTES)
             return read == self._piece(number)
 
         with ThreadPoolExecutor(_FILLERS) as pool:
-            whole = pool.map(is_whole, range(self._pieces))
+            whole = pool.map(is_intact, range(self._pieces))
         return [
             f"the data at {number * PIECE_BYTES} is not what was written"
             for number, good in enumerate(whole)

@@ -22,6 +22,7 @@ from curve_py.local.cluster import LocalCluster
 from bench.features.targets import Figure, Target
 
 RATIO_MIN = 0.4  # for small requests
+APART_HOST = "127.0.0.2"
 _VOLUME_BYTES = 128 * 1024**2
 _STORE_BYTES = 1024**3
 _SMALL = {"bs": "4k", "iodepth": "32"}
@@ -76,4 +77,4 @@ def _filled_volume(
 
 def place_apart(local: LocalCluster) -> None:
     """Makes all connections count as leaving the host, because they come from 127.0.0.1."""
-    readdress(local, lambda _: "127.0.0.2")
+    readdress(local, lambda _: APART_HOST)

@@ -1,0 +1,1 @@
+"""A cluster as it is after a year, beside a fresh one (docs/reference/benchmarks.md)."""
