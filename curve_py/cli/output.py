@@ -15,7 +15,7 @@ import select
 import shutil
 import sys
 import tempfile
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import IO, Any
 
 from curve_py.base.host_errors import explain
@@ -34,8 +34,14 @@ def printable(text: str) -> str:
     return "".join(each if each.isprintable() else repr(each)[1:-1] for each in text)
 
 
+def _listed(value: object) -> list[object]:
+    if not isinstance(value, Iterator):
+        raise TypeError(f"A {type(value).__name__} has no form in JSON.")
+    return list(value)
+
+
 def _json_text(data: Mapping[str, Any]) -> str:
-    text = json.dumps(data, ensure_ascii=False)
+    text = json.dumps(data, ensure_ascii=False, default=_listed)
     if text.isprintable():
         return text
     return "".join(each if each.isprintable() else json.dumps(each)[1:-1] for each in text)
@@ -90,22 +96,23 @@ class Output:
         self,
         data: Mapping[str, Any],
         columns: Sequence[str],
-        rows: Sequence[Sequence[object]],
+        rows: Iterable[Sequence[object]],
         empty: str = "",
         title: str = "",
     ) -> None:
         """A list: `data` with --json, a table without. tables.py explains the columns.
 
-        A pipe gets all columns, and each row on one line.
+        A pipe gets all columns, and each row on one line. A long list gives generators for `rows`
+        and in `data`, so that only the form that is printed gets computed.
         """
         if self.as_json:
             self.result(data)
             return
-        if not rows and empty:
+        cells = [[printable(str(cell)) for cell in row] for row in rows]
+        if not cells and empty:
             self.result(data, empty)
             return
         width = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
-        cells = [[printable(str(cell)) for cell in row] for row in rows]
         lines = table_lines(columns, cells, width, wide=self._wide or width is None)
         if self._has_table:
             self.result(data, "")  # an empty line separates two tables

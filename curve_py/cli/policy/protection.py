@@ -33,9 +33,9 @@ def run(
         rows = list(cluster.policies().protection(volume, pool=pool, policy=policy, state=state))
     ages = ("#snapshot", "#backup", "#standby", "+verified")
     Output(json, wide).table(
-        {"volumes": [asdict(each) for each in rows]},
+        {"volumes": map(asdict, rows)},
         ("volume", "state", *ages, "protected by", "+pool", "claim", "problem"),
-        [
+        (
             (
                 each.name,
                 each.state.replace("_", " "),
@@ -49,7 +49,7 @@ def run(
                 each.reason or "-",
             )
             for each in rows
-        ],
+        ),
         empty="No volume matches." if pool or policy or state else "There are no volumes.",
     )
 

@@ -37,9 +37,9 @@ def run(
     output = Output(json, wide)
     wanted_text = "such snapshots" if volume or group or pool or label else "snapshots"
     output.table(
-        {"snapshots": [snapshot_fields(snapshot) for snapshot in found]},
+        {"snapshots": map(snapshot_fields, found)},
         ("name", "taken", "+#size", "#deleting frees", "+#clones", "notes"),
-        [
+        (
             (
                 snapshot.name,
                 time_text(snapshot.created_at_ms),
@@ -49,7 +49,7 @@ def run(
                 _notes(snapshot),
             )
             for snapshot in found
-        ],
+        ),
         empty=f"There are no {wanted_text}; take one with `curve snapshot create VOLUME@NAME`.",
     )
     for name in () if json else sorted({each.pool for each in found if each.volume_deleted}):

@@ -37,17 +37,17 @@ def run(
     by_volume = {v.name: [e for e in exports if e.volume == v.name] for v in volumes}
     Output(json, wide).table(
         {
-            "volumes": [
+            "volumes": (
                 {
                     **volume_fields(volume),
                     **condition_fields(volume, conditions[volume.volume_id]),
                     "exports": [export_fields(export) for export in by_volume[volume.name]],
                 }
                 for volume in volumes
-            ]
+            )
         },
         ("name", "#size", "#used", "health", "pool", "attached", "+exported", "claim", "+labels"),
-        [
+        (
             (
                 _name_text(volume),
                 format_size(volume.size_bytes),
@@ -60,7 +60,7 @@ def run(
                 labels_text({k: v for k, v in volume.labels.items() if k != _REQUEST_LABEL}),
             )
             for volume in volumes
-        ],
+        ),
         empty="No volume matches."
         if pool or label
         else "There are no volumes; make one with `curve volume create NAME SIZE`.",
