@@ -6,6 +6,7 @@ Invariant: the numbers here are part of the formats in docs/formats/. Plain valu
 
 from __future__ import annotations
 
+import hashlib
 import uuid
 from enum import StrEnum
 from typing import NewType
@@ -109,8 +110,15 @@ def copyset_text(value: int) -> str:
 
 
 def volume_uuid(cluster_id: bytes, volume_id: int) -> str:
-    """The UUID of a volume of a cluster, in text, for ever (RFC 4122, version 5)."""
-    return str(uuid.uuid5(uuid.UUID(bytes=cluster_id), str(volume_id)))
+    """The UUID of a volume of a cluster, in text, for ever (RFC 4122, version 5).
+
+    Lists need thousands of them, and `uuid.uuid5` takes several times as long.
+    """
+    digest = bytearray(hashlib.sha1(b"%s%d" % (cluster_id, volume_id)).digest()[:16])
+    digest[6] = digest[6] & 0x0F | 0x50  # the version
+    digest[8] = digest[8] & 0x3F | 0x80  # the variant
+    text = digest.hex()
+    return f"{text[:8]}-{text[8:12]}-{text[12:16]}-{text[16:20]}-{text[20:]}"
 
 
 LOG_BYTES_MAX = 16 * 1024**3  # by default: memory and the time of a start grow with the log

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import fields
+from functools import cache
 from typing import TYPE_CHECKING, Any, TypeVar
 
 if TYPE_CHECKING:
@@ -16,25 +17,37 @@ if TYPE_CHECKING:
 
 _Record = TypeVar("_Record", bound="DataclassInstance")
 _Message = TypeVar("_Message", bound="Message")
+_SCALARS = (int, str, bytes, float)
 
 
 def record_from(kind: type[_Record], message: Message, /, **values: Any) -> _Record:
     """A repeated field becomes a tuple, and a map becomes a dict."""
-    for field in fields(kind):
-        if field.name not in values:
-            values[field.name] = _plain(getattr(message, field.name))
+    for name in _record_fields(kind):
+        if name not in values:
+            value = getattr(message, name)
+            values[name] = value if isinstance(value, _SCALARS) else _collection(value)
     return kind(**values)
 
 
 def message_from(kind: type[_Message], record: object, /, **values: Any) -> _Message:
     """A value of None leaves its field unset."""
-    for name in kind.DESCRIPTOR.fields_by_name:
+    for name in _message_fields(kind):
         if name not in values:
             values[name] = getattr(record, name)
     return kind(**values)
 
 
-def _plain(value: Any) -> Any:
-    if isinstance(value, (int, str, bytes, float)):
-        return value
-    return dict(value) if isinstance(value, Mapping) else tuple(value)
+@cache
+def _record_fields(kind: type[DataclassInstance]) -> tuple[str, ...]:
+    return tuple(field.name for field in fields(kind))
+
+
+@cache
+def _message_fields(kind: type[Message]) -> tuple[str, ...]:
+    return tuple(kind.DESCRIPTOR.fields_by_name)
+
+
+def _collection(value: Any) -> Any:
+    if isinstance(value, Mapping):
+        return dict(value) if value else {}  # Even an empty map is slow to copy.
+    return tuple(value)
