@@ -65,6 +65,8 @@ class Security:
         self._progress = Progress(credential.keyring())
         self._confirmed: set[tuple[str, tuple[int, int]]] = set()  # by address and process
         self._everywhere_since: float | None = None
+        self._asked: tuple[str, ...] = ()  # the metaservers that the leader asked last
+        self._ask_again_at = 0.0  # monotonic seconds
 
     def progress(self) -> Progress:
         keyring = self._credential.keyring()
@@ -151,7 +153,12 @@ class Security:
         """Returns the seconds until the next pass is due."""
         if keyring is not self._progress.keyring:
             self._begin(keyring)
-        obstacles, plain_callers = await self._ask_metaservers(keyring)
+        obstacles: list[str] = []
+        plain_callers: set[str] = set()
+        if self._are_metaservers_due(keyring):
+            self._asked = tuple(self._metaservers)
+            self._ask_again_at = clock.monotonic() + _IDLE_SECONDS
+            obstacles, plain_callers = await self._ask_metaservers(keyring)
         if not (obstacles and keyring.steps):  # a new chunkserver must not wait for a metaserver
             obstacles += await self._ask_chunkservers(keyring)
         if obstacles:
@@ -171,7 +178,14 @@ class Security:
         self._progress = Progress(keyring, is_ready=True)
         if keyring.steps and not keyring.managed:
             await self._take_step(keyring)
-        return _RETRY_SECONDS if keyring.steps else _IDLE_SECONDS
+        return _RETRY_SECONDS if keyring.steps else max(0.0, self._ask_again_at - clock.monotonic())
+
+    def _are_metaservers_due(self, keyring: Keyring) -> bool:
+        """Each question costs a TLS handshake, and all news of chunkservers causes a pass."""
+        is_settled = self._progress.is_ready and not keyring.steps
+        if not is_settled or self._asked != tuple(self._metaservers):
+            return True
+        return clock.monotonic() >= self._ask_again_at
 
     async def _take_step(self, keyring: Keyring) -> None:
         async with self._changing:
