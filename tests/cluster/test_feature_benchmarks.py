@@ -124,6 +124,9 @@ def test_an_everyday_row_is_measured(row: str, count: int) -> None:
 
 def test_an_everyday_row_asks_for_its_release() -> None:
     assert "--against" in run_benchmark("everyday", "sustained").stderr
+
+
+@pytest.mark.timeout(1800)
 def test_an_aged_cluster_is_measured_and_used_again(tmp_path: Path) -> None:
     common = ("year", "--runs=1", "--seconds=1", f"--keep={tmp_path / 'c'}")
     sizes = ("--volumes=8", "--busy=4", "--snapshots=2")
