@@ -198,43 +198,66 @@ TEST_F(Links, StrangersKeepNobodyOut) {
             });
 }
 
-// Hundreds of copysets have a member that was away, and what it lacks is in no memory.
-TEST_F(Links, WhoIsBehindDoesNotTakeTheDeviceFromOthers) {
-  std::vector<CopysetId> more;
-  for (uint32_t c = 0; c < 300; ++c) more.push_back(base::copyset_id(kPool + 1, c));
-  size_t formed = 0;
-  run_until(
-      [&] {
-        for (const CopysetId id : more) {
-          replica::Genesis genesis;
-          genesis.group = id;
-          genesis.config.count = 3;
-          for (int i = 0; i < 3; ++i) genesis.config.members[i].store = servers[i]->store_id();
-          for (int i = 0; i < 3; ++i)
-            servers[i]->form(genesis, [&](Code code) { formed += code == Code::kOk; });
-        }
-      },
-      [&] { return formed == 3 * more.size() && leaders() == kCopysets + more.size(); });
-  stop_server(2);
-  std::set<CopysetId> left(more.begin(), more.end());
-  while (!left.empty()) {
-    int answers = 0;
-    const std::vector<CopysetId> wanted(left.begin(), left.end());
+struct LinksWithLongLogs : Links {
+  LinksWithLongLogs() { wal_bytes = 256u << 20; }
+
+  // On the first `count` stores.
+  void form_all(const std::vector<CopysetId>& ids, int count) {
+    const size_t leaders_before = leaders();
+    size_t formed = 0;
     run_until(
         [&] {
-          for (int i : {0, 1})
-            servers[i]->fence(7, 1, 1, {}, wanted, [&](FenceResult result) {
-              for (const CopysetId id : result.applied) left.erase(id);
-              ++answers;
-            });
+          for (const CopysetId id : ids) {
+            replica::Genesis genesis;
+            genesis.group = id;
+            genesis.config.count = static_cast<uint8_t>(count);
+            for (int i = 0; i < count; ++i)
+              genesis.config.members[i].store = servers[i]->store_id();
+            for (int i = 0; i < count; ++i)
+              servers[i]->form(genesis, [&](Code code) { formed += code == Code::kOk; });
+          }
         },
-        [&] { return answers == 2; });
+        [&] { return formed == count * ids.size() && leaders() == leaders_before + ids.size(); });
+  }
+
+  // Adds one entry to the log of a copyset that one of the first two stores leads.
+  void append_fence(CopysetId id) {
+    ++epoch;
+    for (bool applied = false; !applied;) {
+      int answers = 0;
+      run_until(
+          [&] {
+            for (int i : {0, 1})
+              servers[i]->fence(7, epoch, epoch, {}, {id}, [&](FenceResult result) {
+                applied |= !result.applied.empty();
+                ++answers;
+              });
+          },
+          [&] { return answers == 2; });
+    }
+  }
+
+  uint64_t epoch = 0;
+};
+
+// Hundreds of copysets have a member that was away, and what it lacks is in no memory. Entries of
+// another copyset lie between, so that each missing entry needs a read of its own.
+TEST_F(LinksWithLongLogs, WhoIsBehindDoesNotTakeTheDeviceFromOthers) {
+  std::vector<CopysetId> more;
+  for (uint32_t c = 0; c < 300; ++c) more.push_back(base::copyset_id(kPool + 1, c));
+  const CopysetId between = base::copyset_id(kPool + 2, 0);
+  form_all(more, 3);
+  form_all({between}, 2);
+  stop_server(2);
+  for (const CopysetId id : more) {
+    append_fence(id);
+    for (int i = 0; i < 16; ++i) append_fence(between);
   }
   close_client();
   for (int i : {0, 1}) stop_server(i);
   for (int i : {0, 1}) open_server(i);
   for (int i : {0, 1}) introduce(i);
-  run_until([] {}, [&] { return leaders() == kCopysets + more.size(); });
+  run_until([] {}, [&] { return leaders() == kCopysets + more.size() + 1; });
   for (int i : {0, 1}) slow_disk(i, 3600 * kSecond, 20);
   open_server(2);
   introduce(2);
