@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance
+    from google.protobuf.descriptor import Descriptor
     from google.protobuf.message import Message
 
 _Record = TypeVar("_Record", bound="DataclassInstance")
@@ -31,7 +32,7 @@ def record_from(kind: type[_Record], message: Message, /, **values: Any) -> _Rec
 
 def message_from(kind: type[_Message], record: object, /, **values: Any) -> _Message:
     """A value of None leaves its field unset."""
-    for name in _message_fields(kind):
+    for name in _message_fields(kind.DESCRIPTOR):
         if name not in values:
             values[name] = getattr(record, name)
     return kind(**values)
@@ -43,8 +44,8 @@ def _record_fields(kind: type[DataclassInstance]) -> tuple[str, ...]:
 
 
 @cache
-def _message_fields(kind: type[Message]) -> tuple[str, ...]:
-    return tuple(kind.DESCRIPTOR.fields_by_name)
+def _message_fields(descriptor: Descriptor) -> tuple[str, ...]:
+    return tuple(descriptor.fields_by_name)
 
 
 def _collection(value: Any) -> Any:

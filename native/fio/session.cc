@@ -96,7 +96,7 @@ struct curve_session {
 
 Outcome curve_session::attach(const curve_target& target) {
   const std::string cluster = target.cluster ? target.cluster : "";
-  // The order of curve_py/client/discovery/resolve.py, so that the map feed has the same credential.
+  // The order of client/discovery/resolve.py, so that the map feed has the same credential.
   const char* key_file = target.secret_file ? target.secret_file : std::getenv("CURVE_SECRET_FILE");
   if (key_file && !*key_file) return Error{Code::kInvalid, "the name of the secret file is empty"};
   if (!key_file && cluster.empty())
