@@ -51,10 +51,13 @@ def test_every_command_of_the_modelled_groups_has_a_verb():
     assert commands - LEFT_OUT.keys() == registry.COMMANDS, "add a verb in seams/verbs"
 
 
-def titles(group):
+def titles(group, nouns=()):
     for name in group.list_commands(None):
         command = group.get_command(None, name)
-        yield from titles(command) if hasattr(command, "list_commands") else [command.title]
+        if hasattr(command, "list_commands"):
+            yield from titles(command, (*nouns, name))
+        else:
+            yield " ".join((*nouns, name))
 
 
 def test_every_command_that_changes_something_has_its_claim_checked():
