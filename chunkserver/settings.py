@@ -118,10 +118,10 @@ class ChunkserverSettings(StoreServerSettings):
         description="Size of a new store's WAL. 0: a tenth of the data (256 MiB to 16 GiB), or "
         "all of wal_device up to 16 GiB.",
     )
-    preallocation: Literal["falloc", "full"] = Field(
-        "falloc",
-        description="How a new data file is prepared: falloc allocates its space, and full also "
-        "writes zeros over it.",
+    preallocation: Literal["background", "falloc", "full"] = Field(
+        "background",
+        description="How a new data file is prepared: falloc only allocates its space, full also "
+        "writes zeros over it, and background writes them while the store serves.",
     )
     headroom_percent: int = Field(
         1,

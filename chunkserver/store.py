@@ -118,7 +118,17 @@ def format_store(settings: ChunkserverSettings) -> bytes:
         settings.preallocation == "full",
         settings.force,
     )
+    _prewrite_mark(settings).unlink(missing_ok=True)
+    if settings.preallocation == "background" and not settings.data_device:
+        _prewrite_mark(settings).touch(mode=0o600)
     return store_id
+
+
+def _prewrite_mark(settings: ChunkserverSettings) -> Path:
+    """Only a store with this file writes zeros in the background. An upgrade therefore never fills
+    the thin disk below an existing store.
+    """
+    return settings.store_path / "prewrite"
 
 
 def _check_size(key: str, given: int, device: Path | None, least: int, most: int | None) -> None:
@@ -157,6 +167,7 @@ def open_store(settings: ChunkserverSettings, credential: Credential) -> NativeS
     """Raises CurveError: damage, another process's store, no store."""
     check_devices(settings.devices)
     make_private(settings.wal, settings.data)
+    prewrites = settings.preallocation == "background" and _prewrite_mark(settings).exists()
     try:
         store: NativeStore = _native()(
             wal=str(settings.wal),
@@ -166,6 +177,7 @@ def open_store(settings: ChunkserverSettings, credential: Credential) -> NativeS
             secret=credential.secret(),
             options={
                 **settings.options,
+                "prewrite": prewrites,
                 "headroom_percent": settings.headroom_percent,
                 "data_bytes": settings.data_bytes,
             },

@@ -60,6 +60,8 @@ inline bool store_option(copyset::ServerOptions& options, const std::string& nam
     options.fair_queues = value != 0;
   else if (name == "trim")
     options.trim = value != 0;
+  else if (name == "prewrite")
+    options.prewrite = value != 0;
   else if (name == "checksum_cache_bytes")
     options.checksum_cache_bytes = value;
   else if (name == "data_bytes")

@@ -112,15 +112,12 @@ def temporary_cluster(
 ) -> Iterator[LocalCluster]:
     """A cluster in a new directory in `parent` or $TMPDIR, by default with three metaservers.
 
-    `preallocation`: "" leaves the chunkserver's default.
     `options`: of each store, a TOML table (docs/reference/settings.md).
     `data_devices`, `wal_devices`: one for each chunkserver, which takes it instead of a file.
     `place`: may change the addresses in the cluster's files before anything starts.
     `keep`: the directory to use instead. It stays, and a cluster in it is started as it is.
     """
-    keys: dict[str, str | int] = {}
-    if preallocation:
-        keys["preallocation"] = f'"{preallocation}"'
+    keys: dict[str, str | int] = {"preallocation": f'"{preallocation}"'}
     if wal_bytes:
         keys["wal_bytes"] = wal_bytes
     if disk_timeout_seconds:

@@ -27,7 +27,15 @@ from curve_py.parsing.user_files import expand_home, read_toml
 _PREFIX_CHARACTERS_MIN = 4
 _EXIT_SECONDS = 30
 _READ_SECONDS = 5.0
-_STORE_FILES = ("peers.json", "instance.json", "metadata-progress", "wal", "identity.json", "data")
+_STORE_FILES = (
+    "peers.json",
+    "instance.json",
+    "metadata-progress",
+    "prewrite",
+    "wal",
+    "identity.json",
+    "data",
+)
 
 
 def find_disk(host: Host, text: str) -> DiskRecord:

@@ -232,7 +232,8 @@ class LocalCluster:
                 f"admin_listen = {_quoted(chunkserver.admin_address)}\n"
                 f"http_listen = {_quoted(chunkserver.http_address)}\n"
                 f"metaservers = [{addresses}]\n"
-                f"data_bytes = {chunkserver.store_bytes}\n",
+                f"data_bytes = {chunkserver.store_bytes}\n"
+                'preallocation = "falloc"\n',  # A trial should not write gigabytes of zeros.
             )
 
     def _write_config(self, name: str, content: str) -> None:

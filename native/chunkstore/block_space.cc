@@ -152,11 +152,23 @@ BlockSpace::Run BlockSpace::hold_untrimmed(uint32_t blocks_max) {
   uint64_t first = untrimmed_.next(trim_cursor_);
   if (first == BitTree::kNone) first = untrimmed_.next(0);
   if (first == BitTree::kNone) return {};
-  const uint64_t end = first + std::min({uint64_t{blocks_max}, available() / 2, total_ - first});
+  const Run run = hold(untrimmed_, first, blocks_max);
+  trim_cursor_ = first + run.count;
+  return run;
+}
+
+BlockSpace::Run BlockSpace::hold_free(Run within, uint32_t blocks_max) {
+  if (within.count == 0) return {};
+  const uint64_t first = free_.next(within.first - 1), end = within.first - 1ull + within.count;
+  if (first == BitTree::kNone || first >= end) return {};
+  return hold(free_, first, std::min<uint64_t>(blocks_max, end - first));
+}
+
+BlockSpace::Run BlockSpace::hold(const BitTree& wanted, uint64_t first, uint64_t blocks_max) {
+  const uint64_t end = first + std::min({blocks_max, available() / 2, total_ - first});
   uint64_t bit = first;
-  for (; bit < end && untrimmed_.test(bit); ++bit)
+  for (; bit < end && wanted.test(bit); ++bit)
     CURVE_MUTANT("r5_trimmed_block_is_free") ? untrimmed_.reset(bit) : remove_free(bit);
-  trim_cursor_ = bit;
   waiting_ += bit - first;
   return {static_cast<uint32_t>(first + 1), static_cast<uint32_t>(bit - first)};
 }

@@ -70,6 +70,7 @@ class BlockSpace {
   // Takes neighbouring free blocks that were not trimmed since they became free, at most half of
   // those available (R8). They count as pending until release_trimmed(). The run may be empty.
   Run hold_untrimmed(uint32_t blocks_max);
+  Run hold_free(Run within, uint32_t blocks_max);  // likewise, the first free ones of `within`
   void release_trimmed(Run run);
 
   bool reserve(uint64_t blocks, bool into_reserve);
@@ -97,6 +98,7 @@ class BlockSpace {
   static constexpr uint32_t kPinsMax = 15;
   static constexpr uint64_t kRunBlocks = 64;  // a word of the bitmap: 4 MiB
   void remove_free(uint64_t bit);
+  Run hold(const BitTree& wanted, uint64_t first, uint64_t blocks_max);
   uint32_t claim(uint64_t bit);
   void release(uint32_t block);
   void make_free(uint32_t block);

@@ -77,6 +77,17 @@ TEST(BlockSpace, NoBlockIsAllocatedWhileItIsTrimmed) {
   EXPECT_EQ(space.hold_untrimmed(10).count, 0u);
 }
 
+TEST(BlockSpace, OnlyFreeBlocksOfARangeAreHeld) {
+  BlockSpace space(100, 0);
+  for (const uint32_t block : {10, 11, 15}) ASSERT_TRUE(space.retake(block));
+  const BlockSpace::Run run = space.hold_free({10, 20}, 16);
+  EXPECT_EQ(run.first, 12u);
+  EXPECT_EQ(run.count, 3u);
+  EXPECT_FALSE(space.retake(13));
+  EXPECT_EQ(space.hold_free({10, 6}, 16).count, 0u);
+  EXPECT_EQ(space.hold_free({16, 2}, 16).count, 2u);
+}
+
 TEST(BlockSpace, TrimmingLeavesReservedBlocksAlone) {
   BlockSpace space(100, 10);
   ASSERT_TRUE(space.reserve(80, false));

@@ -465,6 +465,7 @@ void State::free_blocks() {
       !extents.shrink(pages_reserved, names.first(names.size()), kFreedAtOnce / kPagesPerExtent))
     return loop.arm(&checkpoint.step_timer, loop.now_ns() + 1);
   trimmer.checkpoint_ended();
+  prewriter.checkpoint_ended();
   end_checkpoint();
 }
 

@@ -482,8 +482,16 @@ uint32_t ChunkStore::blocks_kept() const {
 void ChunkStore::start_trimming(std::function<bool()> is_busy) {
   state_->trimmer.enable(std::move(is_busy));
 }
-void ChunkStore::stop_trimming() { state_->trimmer.disable(); }
-bool ChunkStore::discard_running() const { return !state_->trimmer.idle(); }
+void ChunkStore::start_prewriting(std::function<bool()> is_busy) {
+  state_->prewriter.enable(std::move(is_busy));
+}
+void ChunkStore::leave_free_blocks_alone() {
+  state_->trimmer.disable();
+  state_->prewriter.disable();
+}
+bool ChunkStore::holds_free_blocks() const {
+  return !state_->trimmer.idle() || !state_->prewriter.idle();
+}
 
 io::Silence ChunkStore::silence() const { return state_->file.silence(); }
 io::Work ChunkStore::work() const { return state_->file.work(); }

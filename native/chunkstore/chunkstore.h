@@ -496,12 +496,13 @@ class ChunkStore {
   // Sectors that the last checkpoint wrote and read for each changed page, at most 1 of each.
   double sectors_per_dirty_page() const;
   uint64_t dirty_pages() const;
-  // Free blocks are discarded on the device from the next checkpoint on (trimmer.h). The store may
-  // be destroyed only while no discard runs.
-  // It pauses between discards while `is_busy` says that clients use the store.
+  // From the next checkpoint on, free blocks are discarded on the device (trimmer.h), or else
+  // written once in the file (prewriter.h). Both pause while `is_busy` says that clients use the
+  // store. The store may be destroyed only while it holds no free blocks for them.
   void start_trimming(std::function<bool()> is_busy);
-  void stop_trimming();
-  bool discard_running() const;
+  void start_prewriting(std::function<bool()> is_busy);  // may block
+  void leave_free_blocks_alone();
+  bool holds_free_blocks() const;
   Usage usage() const;
   io::Silence silence() const;                          // of its file
   io::Work work() const;                                // likewise

@@ -17,6 +17,7 @@
 #include "native/chunkstore/layout.h"
 #include "native/chunkstore/map_extents.h"
 #include "native/chunkstore/page_map.h"
+#include "native/chunkstore/prewriter.h"
 #include "native/chunkstore/trimmer.h"
 
 namespace curve::chunkstore {
@@ -121,6 +122,7 @@ struct ChunkStore::State {
   double sectors_per_dirty_page = 1;
   uint64_t map_written_bytes = 0;
   Trimmer trimmer{loop, file, path, geometry, space};
+  Prewriter prewriter{loop, file, pool, path, geometry, space};
   ZeroedArray<PageName>
       names;      // of the durable root; while a checkpoint runs: of the one in the making
   BitTree dirty;  // page numbers

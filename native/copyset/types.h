@@ -78,6 +78,7 @@ struct ServerOptions {
   // Free blocks of a device are discarded (chunkstore/trimmer.h). A file keeps its space, which the
   // store has promised to writes (R8), unless a test sets `trim_files`.
   bool trim = true, trim_files = false;
+  bool prewrite = false;  // free blocks of a file are written once (chunkstore/prewriter.h)
   uint64_t scrub_bytes_per_second = 8u << 20;                     // 0: only on request
   uint64_t scrub_interval_ns = 7ull * 24 * 3600 * 1'000'000'000;  // from one pass to the next
   uint64_t layer_bytes_per_second = 0;  // at most, by all merges and flattenings; 0: no limit

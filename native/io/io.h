@@ -49,6 +49,10 @@ struct FileOp : Op {
   bool durable = false;  // writes: on stable storage when done (RWF_DSYNC)
 };
 
+struct Range {
+  uint64_t offset_bytes = 0, bytes = 0;
+};
+
 struct FileOptions {
   bool create = false;
   bool read_only = false;
@@ -110,6 +114,9 @@ class File {
   // Reserves the space (fallocate); contents zero but not necessarily written. If either of the two
   // fails, the file has its earlier length, so that it does not keep its file system full.
   int allocate_sync(uint64_t bytes);
+  // The parts of a range that are allocated but were never written, in order. There are none on a
+  // device, or where the file system does not tell.
+  std::vector<Range> unwritten_sync(uint64_t offset_bytes, uint64_t bytes);
 
  private:
   Loop* loop_ = nullptr;

@@ -5,6 +5,7 @@
 // ring.
 #include <fcntl.h>
 #include <linux/falloc.h>
+#include <linux/fiemap.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
 #include <sys/ioctl.h>
@@ -529,6 +530,27 @@ int File::allocate_sync(uint64_t bytes) {
   }
   if (now_bytes > bytes) result = truncate_to(fd, bytes);
   return result == 0 ? sync_sync() : result;
+}
+
+std::vector<Range> File::unwritten_sync(uint64_t offset_bytes, uint64_t bytes) {
+  constexpr uint32_t kExtentsPerCall = 1024;
+  std::vector<uint64_t> memory((sizeof(fiemap) + kExtentsPerCall * sizeof(fiemap_extent)) / 8);
+  auto* map = reinterpret_cast<fiemap*>(memory.data());
+  std::vector<Range> found;
+  const uint64_t end = offset_bytes + bytes;
+  for (uint64_t at = offset_bytes; at < end;) {
+    std::ranges::fill(memory, 0);
+    map->fm_start = at;
+    map->fm_length = end - at;
+    map->fm_extent_count = kExtentsPerCall;
+    if (ioctl(fd_of(handle_), FS_IOC_FIEMAP, map) != 0 || map->fm_mapped_extents == 0) break;
+    for (const fiemap_extent& extent : std::span(map->fm_extents, map->fm_mapped_extents)) {
+      const uint64_t first = std::max<uint64_t>(at, extent.fe_logical);
+      at = std::min<uint64_t>(end, extent.fe_logical + extent.fe_length);
+      if (extent.fe_flags & FIEMAP_EXTENT_UNWRITTEN) found.push_back({first, at - first});
+    }
+  }
+  return found;
 }
 
 }  // namespace curve::io

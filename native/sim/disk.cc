@@ -561,4 +561,10 @@ int File::allocate_sync(uint64_t bytes) {
   return disk_of(loop_).allocate_sync(loop_->backend(), handle_, bytes);
 }
 
+// The simulated disk keeps no extents. It names the start of every range, whatever lies there, so
+// that a store's writes of zeros meet blocks that are in use.
+std::vector<Range> File::unwritten_sync(uint64_t offset_bytes, uint64_t bytes) {
+  return {{offset_bytes, std::min<uint64_t>(bytes, 32u << 20)}};
+}
+
 }  // namespace curve::io

@@ -549,6 +549,7 @@ Plan make_plan(uint64_t seed, bool whole, const PlanChanges& changes) {
   // A third of the runs forget changes soon, so that backfills also copy whole pages.
   if (seed % 3 == 0) plan.server.journal_bytes = uint64_t{256} << seed / 3 % 6;
   plan.server.trim_files = seed % 4 != 0;
+  plan.server.prewrite = seed % 8 == 0;
   plan.server.background_step_max = 1;  // a turn for each copyset, and faults between them
   if (random.chance(0.4)) {  // writes wait for room in the log, and sometimes too many of them
     plan.server.raft.inflight_bytes_max = random.between(4, 64) << 10;

@@ -162,6 +162,7 @@ def test_the_checksum_cache_reaches_the_store_and_the_request(given, cache_bytes
         ({}, None),
         ({"preallocation": None}, None),  # as after an upgrade with --reuse-values
         ({"preallocation": "full"}, "full"),
+        ({"preallocation": "falloc"}, "falloc"),
         ({"preallocation": "full", "volumeMode": "Block", "storageClassName": "local"}, None),
     ],
 )

@@ -125,9 +125,9 @@ chunkserver:
   # With `Filesystem`, the size of a store; its WAL takes a tenth more. Empty: 80GiB, and in a host
   # directory at most half of the free space. Existing stores grow to a larger value, and never shrink.
   dataBytes: ""
-  # With `Filesystem`, `full` writes zeros over each new store. That speeds up its first large writes,
-  # but delays its first start and fills a thin disk. `falloc` only allocates the space.
-  preallocation: falloc
+  # With `Filesystem`, zeros are written over each new store while it serves, or with `full` before it
+  # starts. That speeds up large writes, but fills a thin disk. `falloc` only allocates the space.
+  preallocation: background
   # Each store's memory for checksums: at least 16MiB, or 0 for no limit. Empty: 1GiB.
   checksumCacheBytes: ""
   # Class of the disks, such as nvme, ssd or hdd. Empty: each chunkserver detects it.

@@ -95,8 +95,12 @@ void StoreServer::Parts::start() {
   replica.start();
   repair.start();
   scrubber.start();
-  if (options.trim && (options.trim_files || chunks->io_path() != io::IoPath::kFile))
-    chunks->start_trimming([this] { return budget.has_foreground(store.now_ns()); });
+  const auto is_busy = [this] { return budget.has_foreground(store.now_ns()); };
+  if (options.trim && (options.trim_files || chunks->io_path() != io::IoPath::kFile)) {
+    chunks->start_trimming(is_busy);
+  } else if (options.prewrite) {
+    chunks->start_prewriting(is_busy);
+  }
 }
 
 void StoreServer::Parts::turn() {
@@ -152,7 +156,7 @@ void StoreServer::Parts::stop_parts() {
   layer_jobs.stop();
   repair.stop();
   scrubber.stop();
-  chunks->stop_trimming();
+  chunks->leave_free_blocks_alone();
   listener.close_connections();
   replica.stop();
 }
@@ -168,7 +172,7 @@ void StoreServer::Parts::on_stop_timer() {
 void StoreServer::Parts::check_stopped() {
   if (!stopped_) return;
   if (!reader.idle() || !flusher.idle() || !repair.idle() || wal->busy() || !scrubber.idle() ||
-      !listener.idle() || !fitness.idle() || !replica.idle() || chunks->discard_running() ||
+      !listener.idle() || !fitness.idle() || !replica.idle() || chunks->holds_free_blocks() ||
       chunks->annex_running() || !page_refills.idle())
     return store.loop.arm(&stop_timer_, store.now_ns() + kStopPollNs);
   store.loop.disarm(&stop_timer_);

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import json
 import os
+import subprocess
 from pathlib import Path
 
 import pytest
+from harness.wait import eventually
 
 from chunkserver import main
 from chunkserver.settings import ChunkserverSettings
@@ -42,6 +44,43 @@ def test_full_preallocation_writes_all_of_the_data_once(tmp_path: Path, prealloc
     assert len(format_store(_settings(tmp_path, preallocation))) == 16
     left = data.read_bytes().count(b"left here before")
     assert left == 0 if preallocation == "full" else left > _DATA_BYTES // 16 // 2
+
+
+def _unwritten_bytes(data: Path) -> int:
+    command = ["/usr/sbin/filefrag", "-v", "-b1024", data]
+    listing = subprocess.run(command, capture_output=True, text=True, check=False).stdout
+    extents = [line.split(":") for line in listing.splitlines() if "unwritten" in line]
+    return 1024 * sum(int(fields[3]) for fields in extents)
+
+
+@pytest.mark.parametrize(
+    ("formatted", "opened", "is_written"),
+    [
+        ("background", "background", True),
+        ("falloc", "background", False),  # as after an upgrade
+        ("background", "falloc", False),
+    ],
+)
+def test_only_a_new_store_writes_its_file_in_the_background(
+    tmp_path: Path, formatted: str, opened: str, is_written: bool
+) -> None:
+    settings = _settings(tmp_path, formatted)
+    format_store(settings)
+    before = _unwritten_bytes(settings.data)
+    if not before:
+        pytest.skip("This file system shows no unwritten extents.")
+    settings = settings.model_copy(update={"preallocation": opened})
+    store = open_store(settings, Credential.of(bytes(32)))
+    try:
+        for count in range(1, 4):
+            store.checkpoint()
+            eventually(lambda count=count: store.status()["counters"]["checkpoints"] >= count)
+        if is_written:
+            eventually(lambda: _unwritten_bytes(settings.data) < before // 8, "the zeros")
+        else:
+            assert _unwritten_bytes(settings.data) > before * 7 // 8
+    finally:
+        store.stop()
 
 
 def test_a_file_of_holes_gets_its_space(tmp_path: Path) -> None:

@@ -107,5 +107,5 @@ def test_the_page_lists_the_options_that_the_native_store_accepts() -> None:
     section = page.partition("### Store options")[2].partition("\n## ")[0]
     listed = set(re.findall(r"^\| `(\w+)`", section, re.MULTILINE))
     assert listed
-    settings_of_their_own = {"data_bytes", "headroom_percent"}
+    settings_of_their_own = {"data_bytes", "headroom_percent", "prewrite"}
     assert listed | settings_of_their_own == set(re.findall(r'name == "(\w+)"', glue))

@@ -2,7 +2,7 @@
 {{- include "curve.checkZones" . -}}
 {{- $besideClients := ne "false" (toString .Values.chunkserver.besideClients) -}}
 {{- $filesVolume := eq .Values.chunkserver.volumeMode "Block" | ternary "log" "data" -}}
-{{- $writesZeros := eq "full" (toString .Values.chunkserver.preallocation) -}}
+{{- $preallocation := .Values.chunkserver.preallocation | default "background" -}}
 {{- $sharesDisks := ne (include "curve.storesPerDisk" .) "1" -}}
 {{- if and $sharesDisks (include "curve.sharedNodes" .) -}}
 {{- fail "chunkserver.storesPerDisk is above 1, which needs a node for each replica, but this release lets replicas share a node. Set it to 1, or add nodes and set allowSharedNodes to false." -}}
@@ -149,8 +149,8 @@ spec:
             {{- with include "curve.checksumCacheBytes" $ }}
             - { name: CHECKSUM_CACHE_BYTES, value: {{ quote . }} }
             {{- end }}
-            {{- if and $writesZeros (ne $.Values.chunkserver.volumeMode "Block") }}
-            - { name: CURVE_PREALLOCATION, value: full }
+            {{- if and (ne $preallocation "background") (ne $.Values.chunkserver.volumeMode "Block") }}
+            - { name: CURVE_PREALLOCATION, value: {{ $preallocation }} }
             {{- end }}
             {{- with $.Values.chunkserver.diskClass }}
             - { name: CURVE_DISK_CLASS, value: {{ quote . }} }

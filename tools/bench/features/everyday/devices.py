@@ -68,7 +68,7 @@ def new_system(
     place: Callable[[LocalCluster], None] | None = None,
     keyring: Keyring | None = None,
     parent: Path | None = None,
-    preallocation: str = "",
+    preallocation: str = "falloc",
     wal_devices: Sequence[Path] = (),
 ) -> Iterator[CurveSystem]:
     """Runs a cluster of this version or of `release`. The rest is as for `temporary_cluster`."""

@@ -12,12 +12,14 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
+from curve_py.base import clock
 from curve_py.base.types import log_bytes
 from curve_py.bench.ending import output_of
 from curve_py.bench.space import CHUNKSERVERS
 from curve_py.bench.suites import Job
+from curve_py.bench.systems import CurveSystem
 from curve_py.bench.temporary import check_space, sparse_device
-from curve_py.errors import UnsupportedError
+from curve_py.errors import CurveTimeoutError, UnsupportedError
 from curve_py.local.cluster import STORE_BYTES_MIN
 
 from bench.features.everyday.devices import Device, new_device, new_system, sysfs_directory
@@ -25,6 +27,8 @@ from bench.features.everyday.rounds import Measures, Options, alternate, at_leas
 from bench.features.targets import Figure
 
 _MIB = 1024**2
+_DEFAULT = "background"  # of a chunkserver; `curve up` chooses another value
+_WRITING_SECONDS_MAX = 600
 _SPARE_BYTES = 1024 * _MIB  # for the metaservers and the file system
 # A discard would punch holes into the loop file, and lazy initialization would write during runs.
 _EXT4_OPTIONS = "nodiscard,lazy_itable_init=0,lazy_journal_init=0"
@@ -48,13 +52,13 @@ def measure(options: Options) -> Iterator[Figure]:
 def _measure_on(options: Options, kind: str, mount: Path, store_bytes: int) -> Iterator[Figure]:
     run_bytes = options.small_volume_bytes
     volume_bytes = options.runs * run_bytes
-    # The cluster with default settings starts last, so it gets no extra time to prepare its files.
     with (
         new_system(options, store_bytes, parent=mount, preallocation="full") as written,
         new_device(written, volume_bytes, filled=False) as baseline,
-        new_system(options, store_bytes, parent=mount) as default,
+        new_system(options, store_bytes, parent=mount, preallocation=_DEFAULT) as default,
         new_device(default, volume_bytes, filled=False) as measured,
     ):
+        _wait_until_written(default)
         offsets = {measured.node: 0, baseline.node: 0}
 
         def run(device: Device) -> Measures:
@@ -72,6 +76,19 @@ def _measure_on(options: Options, kind: str, mount: Path, store_bytes: int) -> I
     for block, depth, _ in _LOADS:
         title = f"first {block} writes at depth {depth} on {kind}"
         yield rounds.ratio(at_least(f"first_{block}_{kind}", title, 0.8, 1.0), block, "MiB/s")
+
+
+def _wait_until_written(system: CurveSystem) -> None:
+    directory = system.local.directory
+    logs = [directory.log_file(each.name) for each in directory.load().chunkservers]
+
+    def is_written() -> bool:
+        return all("store_file_written" in log.read_text() for log in logs)
+
+    if not clock.poll(is_written, _WRITING_SECONDS_MAX, 0.5):
+        raise CurveTimeoutError(
+            "The stores have not finished writing their files.", "Give a smaller --volume-size."
+        )
 
 
 @contextlib.contextmanager
