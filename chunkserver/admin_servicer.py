@@ -8,9 +8,9 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import cached_property
-from typing import Any
+from typing import Any, TypeVar
 
 from chunkserver.metadata_copy import MetadataCopy
 from chunkserver.ports import CopysetsDone, IdOrder, VolumePart
@@ -42,6 +42,10 @@ _LAYER_STEPS = {
 }
 _ID_STEPS = {pb.ID_STEP_RETIRE: "retire", pb.ID_STEP_SWEEP: "sweep", pb.ID_STEP_PRUNE: "prune"}
 _SPACE_ITEMS_MAX = 4096
+_SLICE_ITEMS = 32
+
+_Item = TypeVar("_Item")
+_Answer = TypeVar("_Answer")
 
 
 class AdminServicer(ChunkserverAdminServicer):
@@ -186,10 +190,8 @@ class AdminServicer(ChunkserverAdminServicer):
         self._check(request.header, request.store_id)
         if len(request.items) > _SPACE_ITEMS_MAX:
             raise InvalidError(f"At most {_SPACE_ITEMS_MAX} snapshots can be asked for at once.")
-        freed = []
-        for item in request.items:  # one at a time, so that I/O and other calls get their turn
-            freed.append(self._store.native.freed_bytes(item.copyset_id, item.snapshot_id))
-            await asyncio.sleep(0)
+        snapshots = [(item.copyset_id, item.snapshot_id) for item in request.items]
+        freed = await _in_slices(self._store.native.freed_bytes, snapshots)
         copysets = [item.copyset_id for item in request.items]
         elsewhere = {c for c, size in zip(copysets, freed, strict=True) if size is None}
         done = CopysetsDone(0, sorted(set(copysets) - elsewhere), sorted(elsewhere))
@@ -310,13 +312,9 @@ class AdminServicer(ChunkserverAdminServicer):
     async def GetVolumeSpace(self, request: pb.GetVolumeSpaceRequest, _: Any) -> pb.VolumeSpace:
         self._check(request.header, request.store_id)
         native = self._store.native
-        answer = pb.VolumeSpace(
-            store_id=native.store_id, allocated_bytes=native.mapped_bytes(request.volume_id)
-        )
-        for volume_id in request.volume_ids[:CONDITION_VOLUMES_MAX]:
-            answer.each_bytes.append(self._store.native.mapped_bytes(volume_id))
-            await asyncio.sleep(0)  # each call waits for a turn of the store's loop
-        return answer
+        volume_ids = [request.volume_id, *request.volume_ids[:CONDITION_VOLUMES_MAX]]
+        first, *others = await _in_slices(native.mapped_bytes, volume_ids)
+        return pb.VolumeSpace(store_id=native.store_id, allocated_bytes=first, each_bytes=others)
 
     async def CountSpace(self, request: pb.CountSpaceRequest, _: Any) -> pb.SpaceCount:
         self._check(request.header, request.store_id)
@@ -442,3 +440,14 @@ class AdminServicer(ChunkserverAdminServicer):
                     copyset_id=copyset_id, leader_store_id=known.get(copyset_id, b"")
                 )
         return outcome
+
+
+async def _in_slices(
+    ask: Callable[[Sequence[_Item]], list[_Answer]], items: Sequence[_Item]
+) -> list[_Answer]:
+    """Each call of `ask` waits for the store's loop, so other calls get their turn between them."""
+    answers: list[_Answer] = []
+    for first in range(0, len(items), _SLICE_ITEMS):
+        answers += ask(items[first : first + _SLICE_ITEMS])
+        await asyncio.sleep(0)
+    return answers

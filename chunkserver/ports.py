@@ -8,7 +8,7 @@ the disk.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
 
@@ -318,8 +318,10 @@ class NativeStore(Protocol):
         """(volume id, is a snapshot, serial). None: the copyset is not led here. Blocks briefly."""
         ...
 
-    def freed_bytes(self, copyset: int, snapshot_id: int) -> int | None:
-        """What deleting the snapshot frees. None: the copyset is not led here. Blocks briefly."""
+    def freed_bytes(self, snapshots: Sequence[tuple[int, int]]) -> list[int | None]:
+        """For each copyset and snapshot id, what deleting the snapshot frees there. It is None if
+        the copyset is not led here. Blocks briefly.
+        """
         ...
 
     def count_space(self, copyset: int) -> Iterator[tuple[int, dict[int, tuple[int, ...]]] | None]:
@@ -362,8 +364,8 @@ class NativeStore(Protocol):
         """
         ...
 
-    def mapped_bytes(self, volume_id: int) -> int:
-        """Space that the volume takes on this store."""
+    def mapped_bytes(self, volume_ids: Sequence[int]) -> list[int]:
+        """The space that each volume takes on this store. Blocks briefly."""
         ...
 
     def open_headroom(self, volume_id: int, seconds: int, automatic: bool) -> int:

@@ -9,6 +9,7 @@ from libc.stdint cimport uint32_t, uint64_t
 from libcpp cimport bool as cbool
 from libcpp.memory cimport unique_ptr
 from libcpp.optional cimport optional
+from libcpp.pair cimport pair
 from libcpp.string cimport string
 from libcpp.vector cimport vector
 
@@ -234,7 +235,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         uint64_t access_annex(bint is_write, uint32_t slot, uint64_t offset_bytes, string data)
         uint64_t change_layers(const LayerOrder& order)
         optional[vector[LayerName]] layer_names(uint64_t copyset)
-        optional[uint64_t] freed_blocks(uint64_t copyset, uint64_t snapshot)
+        vector[optional[uint64_t]] freed_blocks(const vector[pair[uint64_t, uint64_t]]& snapshots)
         optional[CopysetDescription] describe(uint64_t copyset, uint64_t from_id)
         cbool count_space(uint64_t copyset, SpaceCensus& census)
         void fail_load_waits(uint64_t base)
@@ -246,7 +247,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         void set_limits(const SyncLimits& limits)
         void checkpoint()
         ServerStatus status(cbool with_copysets)
-        uint64_t mapped_blocks(uint64_t volume)
+        vector[uint64_t] mapped_blocks(const vector[uint64_t]& volumes)
         void expect_space(uint64_t duration_ns)
         uint64_t open_headroom(uint64_t volume, uint64_t duration_ns, cbool automatic)
         IoCounters take_io_counters(ByCopyset)
@@ -804,12 +805,13 @@ cdef class StoreServer:
         names = found.value()
         return [(names[i].volume, bool(names[i].is_snapshot), names[i].serial) for i in range(names.size())]
 
-    def freed_bytes(self, uint64_t copyset, uint64_t snapshot_id):
+    def freed_bytes(self, vector[pair[uint64_t, uint64_t]] snapshots):
         cdef StoreNode* node = self._open()
+        cdef vector[optional[uint64_t]] found
         cdef optional[uint64_t] blocks
         with nogil:
-            blocks = node.freed_blocks(copyset, snapshot_id)
-        return blocks.value() * _BLOCK_BYTES if blocks.has_value() else None
+            found = node.freed_blocks(snapshots)
+        return [blocks.value() * _BLOCK_BYTES if blocks.has_value() else None for blocks in found]
 
     def count_space(self, uint64_t copyset):
         cdef StoreNode* node
@@ -891,12 +893,12 @@ cdef class StoreServer:
     def checkpoint(self):
         self._open().checkpoint()
 
-    def mapped_bytes(self, uint64_t volume_id):
+    def mapped_bytes(self, vector[uint64_t] volume_ids):
         cdef StoreNode* node = self._open()
-        cdef uint64_t blocks
+        cdef vector[uint64_t] found
         with nogil:
-            blocks = node.mapped_blocks(volume_id)
-        return blocks * _BLOCK_BYTES
+            found = node.mapped_blocks(volume_ids)
+        return [blocks * _BLOCK_BYTES for blocks in found]
 
     def open_headroom(self, uint64_t volume_id, uint32_t seconds, bint automatic):
         cdef StoreNode* node = self._open()

@@ -261,17 +261,39 @@ std::optional<std::vector<LayerName>> StoreNode::layer_names(CopysetId copyset) 
   return out;
 }
 
-std::optional<uint64_t> StoreNode::freed_blocks(CopysetId copyset, VolumeId snapshot) {
-  int64_t sectors = 0;
-  std::optional<FreedSpace> part = FreedSpace{};
-  do {  // one part in each turn of the loop
-    if (state_->stopped || !state_->thread->running()) return std::nullopt;
-    state_->thread->call_and_wait(
-        [&] { part = state_->server->freed_space(copyset, snapshot, part->next_chunk); });
-    if (!part) return std::nullopt;
-    sectors += part->sectors;
-  } while (part->next_chunk != 0);
-  return static_cast<uint64_t>(std::max<int64_t>(sectors, 0)) / kSectorsPerBlock;
+// Runs `step` on the loop until it returns false, or the store stops. Short steps share a turn,
+// because waiting for the loop costs more than they do.
+void StoreNode::run_in_short_turns(const std::function<bool()>& step) {
+  constexpr uint64_t kTurnNs = 200'000;
+  for (bool has_more = true; has_more && !state_->stopped && state_->thread->running();) {
+    state_->thread->call_and_wait([&] {
+      const io::Loop& loop = state_->thread->loop();
+      const uint64_t end_ns = loop.precise_now_ns() + kTurnNs;
+      has_more = step();
+      while (has_more && loop.precise_now_ns() < end_ns) has_more = step();
+    });
+  }
+}
+
+std::vector<std::optional<uint64_t>> StoreNode::freed_blocks(
+    const std::vector<std::pair<CopysetId, VolumeId>>& snapshots) {
+  std::vector<std::optional<uint64_t>> blocks(snapshots.size());
+  size_t next = 0;
+  FreedSpace counted;  // of the snapshot `next`
+  run_in_short_turns([&] {
+    if (next == snapshots.size()) return false;
+    const auto [copyset, snapshot] = snapshots[next];
+    if (const auto part = state_->server->freed_space(copyset, snapshot, counted.next_chunk)) {
+      counted.sectors += part->sectors;
+      counted.next_chunk = part->next_chunk;
+      if (counted.next_chunk != 0) return true;
+      blocks[next] =
+          static_cast<uint64_t>(std::max<int64_t>(counted.sectors, 0)) / kSectorsPerBlock;
+    }
+    counted = {};
+    return ++next < snapshots.size();
+  });
+  return blocks;
 }
 
 std::optional<CopysetDescription> StoreNode::describe(CopysetId copyset, uint64_t from_id) {
@@ -432,11 +454,15 @@ IoCounters StoreNode::take_io_counters(ByCopyset by) {
   return out;
 }
 
-uint64_t StoreNode::mapped_blocks(VolumeId volume) {
-  uint64_t out = 0;
-  if (state_->stopped || !state_->thread->running()) return out;
-  state_->thread->call_and_wait([&] { out = state_->server->mapped_blocks(volume, true); });
-  return out;
+std::vector<uint64_t> StoreNode::mapped_blocks(const std::vector<VolumeId>& volumes) {
+  std::vector<uint64_t> blocks(volumes.size());
+  size_t next = 0;
+  run_in_short_turns([&] {
+    if (next == volumes.size()) return false;
+    blocks[next] = state_->server->mapped_blocks(volumes[next], true);
+    return ++next < volumes.size();
+  });
+  return blocks;
 }
 
 bool StoreNode::count_space(CopysetId copyset, SpaceCensus& census) {

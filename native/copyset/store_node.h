@@ -80,8 +80,10 @@ class StoreNode {
   uint64_t delete_volume(VolumeId volume, std::vector<CopysetId> copysets);
   uint64_t enable_features(uint64_t features);
   uint64_t change_layers(const LayerOrder& order);
-  std::optional<std::vector<LayerName>> layer_names(CopysetId copyset);        // blocks briefly
-  std::optional<uint64_t> freed_blocks(CopysetId copyset, VolumeId snapshot);  // likewise
+  std::optional<std::vector<LayerName>> layer_names(CopysetId copyset);  // blocks briefly
+  // For each copyset and snapshot; nothing where the copyset is not led here. Blocks briefly.
+  std::vector<std::optional<uint64_t>> freed_blocks(
+      const std::vector<std::pair<CopysetId, VolumeId>>& snapshots);
   std::optional<CopysetDescription> describe(CopysetId copyset, uint64_t from_id);  // likewise
   bool count_space(CopysetId copyset, SpaceCensus& census);                         // likewise
   void fail_load_waits(VolumeId base);
@@ -97,13 +99,15 @@ class StoreNode {
   uint64_t access_annex(bool is_write, uint32_t slot, uint64_t offset_bytes, std::string bytes);
   void checkpoint();  // soon
   ServerStatus status(bool with_copysets);
-  uint64_t mapped_blocks(VolumeId volume);
+  std::vector<uint64_t> mapped_blocks(const std::vector<VolumeId>& volumes);
   void scrub(uint64_t bytes_per_second);
   uint64_t check(const CheckRequest& request);
   uint64_t trace(const TraceRequest& request);
   void cancel(uint64_t ticket);  // of a check or a trace
 
  private:
+  void run_in_short_turns(const std::function<bool()>& step);
+
   struct State;
   std::unique_ptr<State> state_;
   explicit StoreNode(std::unique_ptr<State> state);

@@ -111,7 +111,8 @@ def test_vhost_user_is_compared_with_nbd(monkeypatch: pytest.MonkeyPatch) -> Non
         ("catch-up", 2),
         ("snapshots", 1),
         ("new-files", 4),
-        ("headline", 18),
+        ("headline", 16),
+        ("ext4", 2),
     ],
 )
 def test_an_everyday_row_is_measured(row: str, count: int) -> None:

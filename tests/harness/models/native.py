@@ -330,8 +330,8 @@ class FakeStore:
     def set_limits(self, sync_bytes_per_second: int, syncs_at_once: int) -> None:
         self.limits = (sync_bytes_per_second, syncs_at_once)
 
-    def mapped_bytes(self, volume_id: int) -> int:
-        return 65536 * volume_id
+    def mapped_bytes(self, volume_ids: list[int]) -> list[int]:
+        return [65536 * volume_id for volume_id in volume_ids]
 
     def count_space(self, copyset: int) -> Iterator[Any]:
         yield None

@@ -72,6 +72,7 @@ def test_only_a_new_store_writes_its_file_in_the_background(
     settings = settings.model_copy(update={"preallocation": opened})
     store = open_store(settings, Credential.of(bytes(32)))
     try:
+        store.start()
         for count in range(1, 4):
             store.checkpoint()
             eventually(lambda count=count: store.status()["counters"]["checkpoints"] >= count)

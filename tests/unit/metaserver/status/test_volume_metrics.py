@@ -65,7 +65,9 @@ async def test_volumes_beyond_the_limit_are_counted(ready, monkeypatch):
 
 async def test_the_stores_are_asked_only_for_scrapes_and_not_for_each(ready, monkeypatch):
     asked = []
-    monkeypatch.setattr(FakeStore, "mapped_bytes", lambda _, i: asked.append(i) or 0)
+    monkeypatch.setattr(
+        FakeStore, "mapped_bytes", lambda _, ids: asked.extend(ids) or [0] * len(ids)
+    )
     volume = await ready.create("a")
     await asyncio.sleep(2 * REST_SECONDS_MIN)
     assert not asked

@@ -75,8 +75,8 @@ def make_store(make_store):
         def change_layers(self, step, items, *_):
             return self._answer("LayersDone", [copyset for copyset, *_ in items], [])
 
-        def freed_bytes(self, copyset_id, snapshot_id):
-            return 0
+        def freed_bytes(self, snapshots):
+            return [0] * len(snapshots)
 
     return Store
 

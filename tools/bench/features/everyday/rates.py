@@ -52,8 +52,12 @@ def _write_during_flush(device: Device, seconds: float) -> Measures:
 
 
 def headline(options: Options, pair: Pair) -> Iterator[Figure]:
-    """Runs the jobs of the suites `device` and `ext4`."""
+    """Runs the jobs of the suite `device`."""
     yield from _suite(options, pair, "device")
+
+
+def files(options: Options, pair: Pair) -> Iterator[Figure]:
+    """Runs the jobs of the suite `ext4`."""
     with _file_on_ext4(pair[0]) as measured, _file_on_ext4(pair[1]) as baseline:
         yield from _suite(options, (measured, baseline), "ext4")
 

@@ -18,13 +18,14 @@ from bench.features.everyday.rounds import Options
 from bench.features.targets import Figure
 
 DEFAULT_ROWS = "idle", "fdatasync", "large-reads", "sustained", "catch-up", "snapshots", "new-files"
-ROWS = (*DEFAULT_ROWS, "headline", "pgbench")
+ROWS = (*DEFAULT_ROWS, "headline", "ext4", "pgbench")
 # These rows share two devices. Reads come before writes, and file systems come last.
 _ON_SHARED_DEVICES = {
     "large-reads": rates.large_reads,
     "fdatasync": writeback.measure,
     "sustained": rates.sustained_writes,
     "headline": rates.headline,
+    "ext4": rates.files,
     "pgbench": rates.transactions,
 }
 _ON_OWN_CLUSTERS = {
