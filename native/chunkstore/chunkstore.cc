@@ -137,6 +137,8 @@ void ChunkStore::prefetch(CopysetId copyset, const ChunkKey& chunk, uint16_t blo
   if (page.newer) base::prefetch(page.newer[page.newer_count / 2]);
 }
 
+void ChunkStore::prefetch(std::span<const PageId> pages) const { state_->map.prefetch(pages); }
+
 Coverage ChunkStore::coverage(CopysetId copyset, const ChunkKey& chunk, uint16_t block) const {
   const uint32_t number = state_->map.find(page_id(copyset, chunk, block));
   if (number == PageMap::kNone) return {};

@@ -358,6 +358,7 @@ class ChunkStore {
   uint16_t packed_sectors(CopysetId copyset, const ChunkKey& chunk, uint16_t block) const;
   // Prefetches the block's entry of the map.
   void prefetch(CopysetId copyset, const ChunkKey& chunk, uint16_t block) const;
+  void prefetch(std::span<const PageId> pages) const;  // all at once, without their entries
   Coverage coverage(CopysetId copyset, const ChunkKey& chunk, uint16_t block) const;
   Index page_index(const PageId& id) const;  // applied through; 0 when there is no such page
   // Of a written sector of the chunk. Empty: it is not in memory, which a hold prevents.

@@ -6,6 +6,7 @@
 #include <cstring>
 
 #include "native/base/mutant.h"
+#include "native/base/prefetch.h"
 
 namespace curve::chunkstore {
 
@@ -57,6 +58,12 @@ uint32_t PageMap::find(const PageId& id) const {
   for (uint32_t link = table_[hash_of(id) & mask_]; link != 0; link = page(link - 1).next_plus_1)
     if (page(link - 1).id == id) return link - 1;
   return kNone;
+}
+
+void PageMap::prefetch(std::span<const PageId> ids) const {
+  for (const PageId& id : ids) base::prefetch(table_[hash_of(id) & mask_]);
+  for (const PageId& id : ids)
+    if (const uint32_t link = table_[hash_of(id) & mask_]) base::prefetch(page(link - 1));
 }
 
 void PageMap::start(uint32_t number, const PageId& id) {

@@ -21,6 +21,7 @@
 #include <memory>
 #include <memory_resource>
 #include <set>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -108,6 +109,8 @@ class PageMap {
   void remove_numbers(uint32_t first, uint32_t count);  // which are free
 
   uint32_t find(const PageId& id) const;  // number or kNone
+  // Brings what find() needs for these into the processor's cache, with all misses at once.
+  void prefetch(std::span<const PageId> ids) const;
   Page& page(uint32_t number) { return pages_->all[number]; }
   const Page& page(uint32_t number) const { return pages_->all[number]; }
   uint32_t number_of(const Page& page) const {

@@ -1,5 +1,7 @@
 #include "native/copyset/sectors/view.h"
 
+#include <array>
+
 #include "native/base/mutant.h"
 
 namespace curve::copyset {
@@ -15,12 +17,28 @@ uint16_t take_from_layer(BlockView& view, LayerId layer, chunkstore::Coverage ha
   return wanted & ~has.all();
 }
 
+constexpr size_t kLayersPerPrefetch = 16;
+
+// Each layer's lookup misses the processor's cache twice. Below many snapshots, waiting for those
+// misses one after the other would cost more than the rest of a small read.
+void prefetch_layers(const Store& store, const Copyset& copyset, const Layer* layer, uint32_t chunk,
+                     uint32_t block) {
+  std::array<chunkstore::PageId, kLayersPerPrefetch> pages;
+  size_t count = 0;
+  for (; layer && count < pages.size(); layer = layer->parent)
+    pages[count++] = {copyset.id, {layer->id, chunk}, page_of(block)};
+  store.chunks.prefetch(std::span(pages).first(count));
+}
+
 }  // namespace
 
 BlockView view_through(const Store& store, const Copyset& copyset, const Layer* top, uint32_t chunk,
                        uint32_t block, uint16_t wanted) {
   BlockView view;
+  size_t depth = 0;
   for (const Layer* layer = top; layer && wanted != 0; layer = layer->parent) {
+    if (depth++ % kLayersPerPrefetch == 1 && layer->parent)
+      prefetch_layers(store, copyset, layer, chunk, block);
     const auto has = coverage_of(store, copyset, {layer->id, chunk}, block);
     wanted = take_from_layer(view, layer->id, has, wanted);
     if (layer != top && layer->expects(chunk)) view.missing = wanted;  // the loader never waits
