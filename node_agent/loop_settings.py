@@ -1,4 +1,4 @@
-"""Turns a loop device's write cache and writeback throttle off, and resets it on its release.
+"""Turns a loop device's write cache off and relaxes its throttle, and resets it on its release.
 
 Every release of the agent opens its FUSE file with FOPEN_DIRECT_IO and answers only durable writes.
 So "write through" is true also without the loop device's own direct I/O, and after a downgrade.
@@ -16,13 +16,13 @@ import subprocess
 from pathlib import Path
 
 from curve_py.linux.read_ahead import KERNEL_BYTES, SYSFS_REMEDY
-from curve_py.linux.writeback_throttle import THROTTLE_DEFAULT, THROTTLE_OFF
+from curve_py.linux.writeback_throttle import THROTTLE_DEFAULT, THROTTLE_RELAXED
 
 _WAIT_SECONDS = 2.0
 _IS_OURS = '{ read -r file <../loop/backing_file && [ "${file##*/}" = "curve:$1" ]; }'
 # The request size from native/export/loop_device.cc marks a device that has not been reset yet.
 _IS_MARKED = '{ read -r size <max_sectors_kb && [ "$size" = 512 ]; }'
-_TUNE = f'{_IS_OURS} && echo "write through" >write_cache && {THROTTLE_OFF}'
+_TUNE = f'{_IS_OURS} && echo "write through" >write_cache && {THROTTLE_RELAXED}'
 # Older kernels do not take 0 for the default request size.
 _RESET = f"""{_IS_OURS} || {_IS_MARKED} || exit
 echo "write back" >write_cache

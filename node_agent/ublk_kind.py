@@ -38,7 +38,7 @@ from curve_py.host.doctor import probe_ublk
 from curve_py.linux import block_device, kernel_ublk
 from curve_py.linux.device_users import unused_command
 from curve_py.linux.kernel_ublk import Feature, block_entry, character_entry
-from curve_py.linux.writeback_throttle import THROTTLE_OFF
+from curve_py.linux.writeback_throttle import THROTTLE_RELAXED
 from curve_py.proto import agent_pb2 as pb
 from node_agent.handover import Holder
 from node_agent.kinds import Keep, Kind, Shape
@@ -262,7 +262,9 @@ def _tune_queue(number: int) -> None:
     """An I/O scheduler would only cost CPU time. One tag stays unused, because Linux 6.12 notices
     a dead server at once only by the command of an idle tag.
     """
-    script = f'cd "$0/queue" && echo none >scheduler && echo "$1" >nr_requests && {THROTTLE_OFF}'
+    script = (
+        f'cd "$0/queue" && echo none >scheduler && echo "$1" >nr_requests && {THROTTLE_RELAXED}'
+    )
     with contextlib.suppress(OSError):
         if succeeds("sh", "-c", script, str(block_entry(number)), f"{kernel_ublk.QUEUE_DEPTH - 1}"):
             return

@@ -27,7 +27,7 @@ from pyroute2.netlink.generic import AsyncGenericNetlinkSocket, GenericNetlinkSo
 from curve_py.errors import BusyError, CurveIoError, UnsupportedError
 from curve_py.linux import block_device
 from curve_py.linux.read_ahead import KERNEL_BYTES, set_read_ahead
-from curve_py.linux.writeback_throttle import THROTTLE_DEFAULT, THROTTLE_OFF
+from curve_py.linux.writeback_throttle import THROTTLE_DEFAULT, THROTTLE_RELAXED
 
 # How long a request waits for a connection before it fails. One that was sent already has no limit.
 DEAD_CONNECTION_SECONDS = 600
@@ -149,7 +149,7 @@ def connect(number: int, uuid: str, size: int, flags: int, sector_bytes: int) ->
         try:
             _ask(_CONNECT, _named(number, uuid) | fields, theirs.fileno())
             _look_again_after(number, _LOOK_AGAIN_MS)
-            _set_throttle(number, THROTTLE_OFF)
+            _set_throttle(number, THROTTLE_RELAXED)
             _make_node(number)
             resize(number, uuid, size)
         except BaseException:

@@ -35,7 +35,7 @@ def settings(device):
 
 
 def is_throttled(device):
-    return (entry(device) / "queue/wbt_lat_usec").read_text() != "0\n"
+    return (entry(device) / "queue/wbt_lat_usec").read_text() != "100000\n"
 
 
 def is_reset(device):
@@ -113,7 +113,7 @@ def test_a_device_that_was_detached_by_hand_is_reset_once(node, volume, tmp_path
     shell(f"losetup -d {device}")
     with next_user(device, tmp_path):
         eventually(lambda: is_reset(device), "the next user has our settings")
-        shell(f"blockdev --setra 512 {device}; echo 0 >{entry(device)}/queue/wbt_lat_usec")
+        shell(f"blockdev --setra 512 {device}; echo 100000 >{entry(device)}/queue/wbt_lat_usec")
         node.agent.detach(volume_name=volume, force=True)
         assert settings(device) == ("write back", 256)
         assert not is_throttled(device)

@@ -374,7 +374,7 @@ def main() -> None:
                 lambda: agent.detach(volume_name="v", seconds=STEP_SECONDS), ConflictError
             ),
         )
-        kept = {"write_cache": "write through", "read_ahead_kb": "2048", "wbt_lat_usec": "0"}
+        kept = {"write_cache": "write through", "read_ahead_kb": "2048", "wbt_lat_usec": "100000"}
         step("the settings have survived", lambda: has_settings(device, **kept))
         step("unmount", lambda: run("umount", str(MOUNT)))
         step("no detach while a process has it open", lambda: is_held(agent, device.device))

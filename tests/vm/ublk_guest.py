@@ -277,7 +277,7 @@ def main() -> None:
         }.items():
             step(f"under fio: {title}", lambda action=action: under_load(device, action))
         step("no detach while mounted", lambda: refused(lambda: detach(agent), ConflictError))
-        kept = {"write_cache": "write through", "read_ahead_kb": "2048", "wbt_lat_usec": "0"}
+        kept = {"write_cache": "write through", "read_ahead_kb": "2048", "wbt_lat_usec": "100000"}
         step("the settings have survived", lambda: common.has_settings(device, **kept))
         step("unmount", lambda: run("umount", str(MOUNT)))
         step("no detach while it is open", lambda: common.is_held(agent, device.device))
