@@ -37,7 +37,7 @@ class ChunkserverSettings(StoreServerSettings):
 
     store_path: UserPath = Field(
         description="Directory of the store. It holds the files wal and data, the table of "
-        "peers, identity.json, instance.json and metadata-progress."
+        "peers, identity.json, instance.json, metadata-progress and prewrite."
     )
     wal_device: UserPath | None = Field(
         None,

@@ -119,7 +119,7 @@ def format_store(settings: ChunkserverSettings) -> bytes:
         settings.force,
     )
     _prewrite_mark(settings).unlink(missing_ok=True)
-    if settings.preallocation == "background" and not settings.data_device:
+    if settings.preallocation != "falloc" and not settings.data_device:
         _prewrite_mark(settings).touch(mode=0o600)
     return store_id
 
@@ -167,7 +167,7 @@ def open_store(settings: ChunkserverSettings, credential: Credential) -> NativeS
     """Raises CurveError: damage, another process's store, no store."""
     check_devices(settings.devices)
     make_private(settings.wal, settings.data)
-    prewrites = settings.preallocation == "background" and _prewrite_mark(settings).exists()
+    prewrites = settings.preallocation != "falloc" and _prewrite_mark(settings).exists()
     try:
         store: NativeStore = _native()(
             wal=str(settings.wal),

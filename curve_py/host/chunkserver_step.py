@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from pathlib import Path
 
 from curve_py.client.discovery.host_layout import chunkserver_ports
@@ -67,6 +68,8 @@ def _write_files(host: Host, disk: DiskRecord, store: Path, disk_class: str) -> 
         **({} if devices else {"data_bytes": disk.size_bytes}),
         **listen_addresses(host.record.address, chunkserver_ports(disk.number)),
     }
+    if preallocation := os.environ.get("CURVE_PREALLOCATION"):  # The chunkserver checks the value.
+        keys["preallocation"] = preallocation
     host.services.write_settings(disk.service, keys)
     drop_in = f"[Unit]\nRequiresMountsFor={unit_word(store)}\n"
     if devices:  # The group may open all disks, and DeviceAllow narrows that to the store's own.

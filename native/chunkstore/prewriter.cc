@@ -36,6 +36,7 @@ void Prewriter::enable(std::function<bool()> is_busy) {
     unwritten_.push_back({static_cast<uint32_t>(first + 1), static_cast<uint32_t>(end - first)});
   }
   enabled_ = !unwritten_.empty();
+  if (enabled_) base::log(base::LogLevel::kInfo, "store_file_being_written", {{"path", path_}});
   is_busy_ = std::move(is_busy);
 }
 

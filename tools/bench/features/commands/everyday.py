@@ -24,7 +24,7 @@ _VOLUME_BYTES_MAX = 4 * 1024**3  # An eighth of it must fit into the small store
 def run(
     rows: Annotated[
         list[str] | None,
-        typer.Argument(metavar="ROW...", help=f"{', '.join(ROWS)}. Default: all but the last two."),
+        typer.Argument(metavar="ROW...", help=f"{', '.join(ROWS)}. Default: the first seven."),
     ] = None,
     against: Annotated[
         Path | None, typer.Option(metavar="CHECKOUT", help="A built checkout of a release.")
