@@ -62,7 +62,8 @@ class ChunkserverFiles:
             )
 
     def open(self) -> NativeStore:
-        native = open_store(self._settings, self._credential)
+        # The zeros may have caused the fault by filling a thin disk, and would cause it again.
+        native = open_store(self._settings, self._credential, may_prewrite=False)
         if native.store_id != self._store_id:
             native.close()
             raise ConflictError(f"{self._settings.data} holds another store now.")

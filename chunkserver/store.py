@@ -163,7 +163,9 @@ def was_complete(settings: ChunkserverSettings) -> bool:
         return True
 
 
-def open_store(settings: ChunkserverSettings, credential: Credential) -> NativeStore:
+def open_store(
+    settings: ChunkserverSettings, credential: Credential, *, may_prewrite: bool = True
+) -> NativeStore:
     """Raises CurveError: damage, another process's store, no store."""
     check_devices(settings.devices)
     make_private(settings.wal, settings.data)
@@ -177,7 +179,7 @@ def open_store(settings: ChunkserverSettings, credential: Credential) -> NativeS
             secret=credential.secret(),
             options={
                 **settings.options,
-                "prewrite": prewrites,
+                "prewrite": prewrites and may_prewrite,
                 "headroom_percent": settings.headroom_percent,
                 "data_bytes": settings.data_bytes,
             },

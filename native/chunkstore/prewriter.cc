@@ -79,7 +79,8 @@ void Prewriter::write_next() {
   file_.write(&op_);
 }
 
-// A failed write of free blocks loses nothing, so the store stays in service.
+// A failed write of free blocks loses nothing. The server still sees the disk's error, and reopens
+// the store without a prewriter (chunkserver/reopening.py).
 void Prewriter::written() {
   space_.release_trimmed(std::exchange(held_, {}));
   if (op_.result < 0) {

@@ -5,12 +5,15 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 from harness.wait import eventually
 
 from chunkserver import main
+from chunkserver.ports import NativeStore
+from chunkserver.reopening import ChunkserverFiles
 from chunkserver.settings import ChunkserverSettings
 from chunkserver.store import format_store, open_store
 from curve_py.access.credential import Credential
@@ -53,35 +56,43 @@ def _unwritten_bytes(data: Path) -> int:
     return 1024 * sum(int(fields[3]) for fields in extents)
 
 
+def _start_with_checkpoint(store: NativeStore) -> None:
+    store.start()
+    store.checkpoint()
+    eventually(lambda: store.status()["counters"]["checkpoints"])
+
+
 @pytest.mark.parametrize(
-    ("formatted", "opened", "is_written"),
+    ("formatted", "opened", "had_fault"),
     [
-        ("background", "background", True),
         ("falloc", "background", False),  # as after an upgrade
         ("background", "falloc", False),
+        ("background", "background", True),  # the zeros may have filled a thin disk
     ],
 )
 def test_only_a_new_store_writes_its_file_in_the_background(
-    tmp_path: Path, formatted: str, opened: str, is_written: bool
+    tmp_path: Path, formatted: str, opened: str, had_fault: bool
 ) -> None:
-    settings = _settings(tmp_path, formatted)
-    format_store(settings)
-    before = _unwritten_bytes(settings.data)
+    """The new store starts last, so the other one has had enough time to write as well."""
+    other = _settings(tmp_path, formatted)
+    new = other.model_copy(update={"preallocation": "background", "store_path": tmp_path / "new"})
+    format_store(other)
+    format_store(new)
+    before = _unwritten_bytes(new.data)
     if not before:
         pytest.skip("This file system shows no unwritten extents.")
-    settings = settings.model_copy(update={"preallocation": opened})
-    store = open_store(settings, Credential.of(bytes(32)))
-    try:
-        store.start()
-        for count in range(1, 4):
-            store.checkpoint()
-            eventually(lambda count=count: store.status()["counters"]["checkpoints"] >= count)
-        if is_written:
-            eventually(lambda: _unwritten_bytes(settings.data) < before // 8, "the zeros")
-        else:
-            assert _unwritten_bytes(settings.data) > before * 7 // 8
-    finally:
-        store.stop()
+    other = other.model_copy(update={"preallocation": opened})
+    credential = Credential.of(bytes(32))
+    other_store = open_store(other, credential)
+    if had_fault:
+        files = ChunkserverFiles(other, credential, other_store)
+        files.close(other_store)
+        other_store = files.open()
+    with closing(other_store), closing(open_store(new, credential)) as new_store:
+        _start_with_checkpoint(other_store)
+        _start_with_checkpoint(new_store)
+        eventually(lambda: _unwritten_bytes(new.data) < before // 8, "the zeros")
+        assert _unwritten_bytes(other.data) > before - 1024**2  # less than one write of zeros
 
 
 def test_a_file_of_holes_gets_its_space(tmp_path: Path) -> None:
