@@ -64,6 +64,22 @@ TEST_F(FailingDisk, AWriteThatFailsTakesTheStoreOutOfService) {
   expect_first_checkpoint();
 }
 
+TEST_F(FailingDisk, ZerosAreWrittenOnceFreeBlocksAreNoLongerReserved) {
+  const auto writes_after_checkpoint = [&] {
+    EXPECT_EQ(store->checkpoint({}), 0);
+    const uint64_t before = node.disk->writes();
+    world.run_until([] { return false; }, 10 * sim::kSecond);
+    return node.disk->writes() - before;
+  };
+  const auto all = static_cast<uint32_t>((*store)->blocks_loose());
+  ASSERT_TRUE((*store)->reserve(all, 0, false));
+  (*store)->start_prewriting([] { return false; });
+  EXPECT_EQ(writes_after_checkpoint(), 0u);
+  (*store)->unreserve(all, 0);
+  EXPECT_GT(writes_after_checkpoint(), 0u);
+  EXPECT_EQ(writes_after_checkpoint(), 0u);
+}
+
 TEST_F(FailingDisk, ACheckpointThatFailsIsNone) {
   ASSERT_EQ(store->write(1, kChunk, 5, 0xffff, 41, 9), 0);
   ASSERT_EQ(store->checkpoint({}), 0);

@@ -63,6 +63,8 @@ bool Prewriter::hold_next() {
 }
 
 void Prewriter::write_next() {
+  // A hold takes at most half of what is available (R8). The next checkpoint tries again.
+  if (space_.available() < 2) return;
   if (!hold_next()) {
     base::log(base::LogLevel::kInfo, "store_file_written", {{"path", path_}});
     zeros_ = {};
