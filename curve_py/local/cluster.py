@@ -65,7 +65,7 @@ _DATA_FILES = re.compile(
     r"(wal|data|snapshot|state-[0-9]+|(identity|instance|peers|members)\.json)(\.new)?"
     r"|(identity|instance|members)\.new"
     r"|protection\.(json|new)"
-    r"|metadata-progress(\.new)?"
+    r"|metadata-progress(\.new)?|prewrite"
     f"|{RESTORE_MARK}"
 )  # of all services
 _CALL_SECONDS = 5.0
