@@ -386,6 +386,10 @@ uint64_t ChunkStore::pages_of(CopysetId copyset) const {
   return state_->map.copyset_use(copyset).pages;
 }
 
+bool ChunkStore::has_pages(CopysetId copyset, VolumeId volume) const {
+  return state_->map.has_volume(copyset, volume);
+}
+
 uint64_t ChunkStore::mapped_in_page(const PageId& id) const {
   const uint32_t number = state_->map.find(id);
   return number == PageMap::kNone ? 0 : state_->map.page(number).present;

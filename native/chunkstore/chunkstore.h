@@ -474,6 +474,7 @@ class ChunkStore {
   uint64_t mapped_blocks(CopysetId copyset, VolumeId volume) const;
   uint64_t mapped_blocks(CopysetId copyset) const;
   uint64_t pages_of(CopysetId copyset) const;
+  bool has_pages(CopysetId copyset, VolumeId volume) const;
   // Of one page: bit k is set when its block k is mapped.
   uint64_t mapped_in_page(const PageId& id) const;
   uint64_t packed_in_page(const PageId& id) const;

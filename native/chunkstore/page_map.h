@@ -138,6 +138,9 @@ class PageMap {
   uint32_t first_at_or_after(const PageId& id) const;
   uint32_t first_after(const PageId& id) const;
   uint64_t volume_blocks(CopysetId copyset, VolumeId volume) const;
+  bool has_volume(CopysetId copyset, VolumeId volume) const {
+    return volumes_.contains({copyset, volume});
+  }
   CopysetUse copyset_use(CopysetId copyset) const;
 
   uint64_t blocks() const { return blocks_; }      // that have an entry

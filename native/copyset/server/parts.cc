@@ -190,6 +190,7 @@ void StoreServer::Parts::apply(replica::ReplicaGroup& group,
   copyset.group = &group;
   for (const replica::EntryRef& entry : entries) {
     if (met_unknown_entry_) return;
+    const size_t dropped_before = copyset.dropped_layers.size();
     const Applied applied = apply_entry(copyset, *entry);
     switch (applied.effect) {
       case Applied::Effect::kNone:
@@ -199,7 +200,8 @@ void StoreServer::Parts::apply(replica::ReplicaGroup& group,
         copyset.dropped_through = entry->index;
         break;
       case Applied::Effect::kLayersDropped:
-        space.local.data_dropped();
+        for (const LayerId layer : std::span(copyset.dropped_layers).subspan(dropped_before))
+          space.local.layer_dropped(copyset, layer);
         copyset.dropped_through = entry->index;
         break;
       case Applied::Effect::kUnknown:  // skipping it would make this replica differ from the others

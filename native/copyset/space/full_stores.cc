@@ -18,6 +18,8 @@ constexpr uint32_t kHandOverLooks = 4;
 constexpr uint32_t kHandOverLooksMax = 40;
 // Nobody reads while the others try in vain to elect a leader.
 constexpr uint64_t kResignAgainNs = 10'000'000'000;
+// A merge borrows without asking the followers. If their reserve is gone, each try blocks the log.
+constexpr uint64_t kBorrowAgainNs = 10'000'000'000;
 
 bool votes(const raft::Progress& follower) { return follower.role == raft::MemberRole::kVoter; }
 
@@ -88,6 +90,8 @@ void FullStores::unblock(Copyset& copyset, Followers followers) {
   // Its client holds the first entry back, so the retries of the others get ahead of it.
   const replica::Entry* first = store_.replica.entry_at(*copyset.group, commit + 1);
   if (first && first->context) static_cast<Proposal*>(first->context)->lacks_space = true;
+  if (first && !first->context && !CURVE_MUTANT("r8_merge_blocks_the_log_again"))
+    copyset.borrows_after_ns = store_.now_ns() + kBorrowAgainNs;
   if (!store_.replica.withdraw_proposals(*copyset.group)) {
     const uint64_t now = store_.now_ns();
     if (now < looks.resign_after_ns || !others_can_lead(copyset, followers) ||

@@ -101,6 +101,26 @@ TEST_F(FullReplica, CountsNoTimeOfAnOutageAgainstAWrite) {
   close_client();
 }
 
+TEST_F(FullReplica, FailsAWriteWhileEmptyLayersAreDropped) {
+  client_options.space_wait_ns = kSecond;
+  start_under(0);
+  fill_small_store();
+  kill_server(1);
+  wait(kSecond);
+  Io write;
+  submit(write, kWrite, kUnwritten, filler(kSectorBytes));
+  const uint64_t until_ns = world->now_ns() + 4 * client_options.space_wait_ns;
+  for (VolumeId empty = 100; !write.ended && world->now_ns() < until_ns; empty += 2) {
+    fence(empty, 1);
+    ASSERT_EQ(change(order_of(LayerStep::kCut, empty, empty + 1)).applied.size(), 1u);
+    for (const VolumeId name : {empty, empty + 1}) delete_volume(name);
+  }
+  EXPECT_TRUE(write.ended);
+  run_until([] {}, [&] { return write.ended; });
+  EXPECT_EQ(write.code, Code::kNoSpace);
+  close_client();
+}
+
 TEST_F(FullReplica, ThatCannotCatchUpFailsWritesAndServesReads) {
   start_under(0);
   overfill_small_store();
@@ -160,6 +180,32 @@ TEST_F(FullFollowers, ElectOneThatLacksWhatTheyCannotStore) {
   EXPECT_EQ(write.code, Code::kNoSpace);
   EXPECT_EQ(put(0, kSectorBytes), Code::kOk);
   close_client();
+}
+
+TEST_F(FullFollowers, AreNotSentTheSameMergeInEveryTerm) {
+  for (int i = 0; i < count; ++i) {
+    bool enabled = false;
+    run_until([&] { servers[i]->enable_features(kFeatureGuards, [&](Code) { enabled = true; }); },
+              [&] { return enabled; });
+  }
+  start_under(0);
+  for (const VolumeId name : {kVolume + 1, kVolume + 2}) {
+    snapshot(kVolume, name);
+    for (uint64_t block = 0; block < 32; ++block)
+      write(block * kBlockBytes + (name - kVolume) * kSectorBytes, kSectorBytes);
+  }
+  settle();
+  options.headroom_percent = 100;  // they return full
+  for (int store : {1, 2}) {
+    kill_server(store);
+    restart_server(store);
+    wait(3 * kSecond);
+  }
+  drop(kVolume + 2);
+  wait(20 * kSecond);
+  EXPECT_GE(sum(&ServerCounters::resignations), 1u);
+  EXPECT_LE(sum(&ServerCounters::resignations), 3u);
+  expect_content();
 }
 
 TEST_F(FullReplica, WithASlowDiskEndsNoTerm) {

@@ -58,8 +58,15 @@ class LocalSpace {
     freed_since_flush_ += count;
     freed_ns_ = store_.now_ns();
   }
-  // Layers or a replica were dropped, which may free any number of blocks and pages.
+  // A layer or a replica was dropped, which may free any number of blocks and pages.
   void data_dropped() { blocks_freed(store_.chunks.blocks_total()); }
+  // An empty layer promises no space. Schedules and failed snapshots can drop those without end,
+  // and a write to a full store would then never get ENOSPC.
+  void layer_dropped(const Copyset& copyset, LayerId layer) {
+    if (store_.chunks.has_pages(copyset.id, layer) || copyset.overlay.has_frozen(layer) ||
+        CURVE_MUTANT("r8_empty_layer_promises_space"))
+      data_dropped();
+  }
   uint64_t last_freed_ns() const { return freed_ns_; }
   void flush_begins() { freed_in_flush_ += std::exchange(freed_since_flush_, 0); }
   void flush_ends() { freed_in_flush_ = 0; }

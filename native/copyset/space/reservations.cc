@@ -118,7 +118,8 @@ SpaceVerdict Reservations::reserve_range(const Copyset& copyset, const RangeComm
 bool Reservations::may_borrow(const Copyset& copyset) const {
   const chunkstore::Usage usage = store_.chunks.usage();
   const uint32_t kept = store_.chunks.blocks_kept();
-  return held_[copyset].blocks < std::max(kept / kBorrowedShare, kBorrowedBlocksMin) &&
+  return store_.now_ns() >= copyset.borrows_after_ns &&
+         held_[copyset].blocks < std::max(kept / kBorrowedShare, kBorrowedBlocksMin) &&
          usage.blocks_free > usage.blocks_reserved + kept / 2 &&
          !CURVE_MUTANT("liveness_merge_waits_in_a_full_pool");
 }

@@ -73,6 +73,7 @@ struct Copyset {
   std::vector<LayerId> dropped_layers;
   Index dropped_through = 0;        // no entry behind this one has dropped data or tombstones
   std::optional<Index> blocked_at;  // the commit index at which FullStores found it blocked
+  uint64_t borrows_after_ns = 0;    // until then, merges borrow nothing of the reserve (R8)
   // A forced reconfiguration may have lost fences. The replica admits no client until the
   // metaserver has sent all of them again (R12).
   uint64_t clients_held_until_ns = 0;

@@ -224,6 +224,12 @@ void Overlay::drop_volume(VolumeId volume) {
   }
 }
 
+bool Overlay::has_frozen(VolumeId volume) const {
+  return std::ranges::any_of(chunks_of(volume), [&](uint32_t chunk) {
+    return frozen(*find_chunk({volume, chunk})).count() != 0;
+  });
+}
+
 void Overlay::drop_active() {
   for (auto& [key, chunk] : chunks_) drop(active(chunk));
   active_count_ = 0;

@@ -144,6 +144,7 @@ class Overlay {
   // There is something of the block, in either generation, and nothing of it reads as zeros.
   bool has_only_data(const ChunkKey& chunk, uint32_t block) const;
   bool has_frozen() const { return frozen_count_ != 0; }
+  bool has_frozen(VolumeId volume) const;
 
  private:
   // The blocks that one generation has of a chunk, as ids of the pool. It begins as a sorted list,
