@@ -12,6 +12,7 @@ import asyncio
 from collections.abc import Callable
 
 from curve_py.base.backoff import Backoff
+from curve_py.base.chart import by_place
 from curve_py.base.command_text import command_text
 from curve_py.client import AsyncCluster, AsyncVolume, AttachMode
 from curve_py.client.core.attachment import DETACH_SECONDS, attach_request
@@ -92,10 +93,13 @@ class Attachments:
             raise ConflictError(
                 f"Volume '{volume.name}' is published to this node, and will be taken away from it "
                 "with all that is attached here.",
-                command_text(
+                by_place(
+                    "Once nothing uses it here, ",
                     "End the pods that use it and try again once `curve volume show` names no "
-                    "node; where Kubernetes has forgotten it, use `curve volume unpublish {} "
-                    "--node {}`.",
+                    "node; where Kubernetes has forgotten it, ",
+                )
+                + command_text(
+                    "run `curve volume unpublish {} --node {}` with a provisioner's key.",
                     volume.name,
                     node_id,
                 ),

@@ -6,20 +6,20 @@ The metaservers decide; a test compares this table with their answers. Pure.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 
 from curve_py.access.key import Role
 
-_COMMAND = re.compile(r"(?:`|: )(curve [a-z-]+(?: [a-z-]+)?)")
+_COMMAND = re.compile(r"(?:`|: )(curve [a-z][a-z-]*(?: [a-z][a-z-]*)?)")
+_NAMES_A_KEY = re.compile(r"Ask an admin|an? (admin|provisioner|viewer)'s key")
 _ANY = r"(volume|chunkserver|pool|copyset|host) (list|show)|node \S+|backup keygen"
 _ATTACHING = r"volume (attach|detach|attachments|export|unexport|resize)"
 _READING = (
-    r"(status|health|top|dashboard)( \S+)?|(?!key)\S+ (list|show)|(scrub|security) status|"
-    r"snapshot schedules|volume attachments|task wait|backup verify"
+    r"(status|health|protection|top|dashboard)( \S+)?|(?!key)\S+ (list|show)|"
+    r"(scrub|security) status|snapshot schedules|volume attachments|task wait|backup verify"
 )
 _CHANGING = (
     r"volume (?!check|trace|headroom)\S+|backup (?!adopt)\S+|gateway (?!remove)\S+|"
-    r"(snapshot|trash|share|mirror|task) \S+"
+    r"(snapshot|trash|share|mirror|policy|task) \S+"
 )
 _WITHOUT_POOL = r"events( \S+)?|key (list|show)"
 _RUNNABLE = {
@@ -40,16 +40,21 @@ def can_run(role: Role, pool: str, command: str) -> bool:
     return any(re.fullmatch(each, command.removeprefix("curve ")) for each in patterns)
 
 
+def commands_in(text: str) -> list[str]:
+    """Without arguments. A command behind `kubectl exec` uses the Pod's key, and does not count."""
+    return _COMMAND.findall(text)
+
+
 def remedy_for(role: Role, pool: str, remedy: str) -> str:
-    """The remedy, which names an admin as the one to act if the key cannot."""
-    if remedy.startswith("Ask an admin"):
+    """The remedy. If the key cannot run its commands, a first sentence names the weakest that can.
+
+    A remedy that already says whose key it takes stays as it is.
+    """
+    barred = [each for each in commands_in(remedy) if not can_run(role, pool, each)]
+    if not barred or _NAMES_A_KEY.search(remedy):
         return remedy
-    return referral(role, pool, _COMMAND.findall(remedy)) + remedy
-
-
-def referral(role: Role, pool: str, commands: Iterable[str]) -> str:
-    """The sentence that precedes a remedy with these commands. Empty if the key can run them."""
-    barred = next((each for each in commands if not can_run(role, pool, each)), "")
-    if not barred:
-        return ""
-    return f"Ask an admin of the cluster, because your key may not run `{barred}`. "
+    for other in (Role.VIEWER, Role.PROVISIONER):
+        if all(can_run(other, pool, each) for each in barred):
+            return f"Your key may not run `{barred[0]}`, which takes a {other}'s key. {remedy}"
+    hardest = next(each for each in barred if not can_run(Role.PROVISIONER, pool, each))
+    return f"Ask an admin of the cluster, because your key may not run `{hardest}`. {remedy}"

@@ -105,7 +105,7 @@ def _sentence(use: DiskUse, pools: Sequence[PoolInfo]) -> str:
     names = [f"'{name}'" for name in use.pools]
     if not use.disk_class:
         names += [f"'{p.name}' if it is {p.disk_class}" for p in pools if p.disk_class]
-        what = f"{use.path}, whose class is not known yet"
+        what = use.path
     else:
         what = f"{use.path}, of the class {use.disk_class}"
     if not names:

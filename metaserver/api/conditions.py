@@ -52,7 +52,9 @@ def assigned(state: MetaState, key: KeyRecord, request: Any) -> None:
             Reason.NOT_FOUND,
             f"The volume is not published to {key.role} {key.subject}.",
             command_text(
-                "Run `curve volume publish NAME --node {}` with an admin's key.", key.subject
+                "Run `curve volume publish {} --node {}` with a provisioner's key.",
+                getattr(request, "name", "") or "NAME",  # an id must not reveal the name
+                key.subject,
             ),
         )
 

@@ -15,6 +15,7 @@ from typing import Any
 from google.protobuf.message import DecodeError
 
 from curve_py.access.credential import Credential
+from curve_py.access.remedies import remedy_for
 from curve_py.errors import (
     CurveError,
     ForbiddenError,
@@ -56,7 +57,18 @@ class DeniedError(ForbiddenError):
 
 @contextlib.contextmanager
 def judging(key: str, state: MetaState | None = None, request: Any = None) -> Iterator[None]:
-    """Turns the refusal of a key's request into a CurveError."""
+    """Turns the refusal of a key's request into a CurveError, whose remedy fits the key."""
+    try:
+        with _denying(key, state, request):
+            yield
+    except CurveError as error:
+        if record := state.keys.get(key) if state else None:
+            error.remedy = remedy_for(record.role, record.pool, error.remedy)
+        raise
+
+
+@contextlib.contextmanager
+def _denying(key: str, state: MetaState | None, request: Any) -> Iterator[None]:
     try:
         yield
     except RefusedError as refused:

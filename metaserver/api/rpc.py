@@ -23,7 +23,7 @@ from curve_py.proto.transfer_pb2 import BackupTarget, TransferSecrets
 from metaserver.adapters.sealing import seal
 from metaserver.api.convert import check_reference, volume_message
 from metaserver.domain.command import Command, Condition
-from metaserver.domain.key_scope import check_pool, forbid
+from metaserver.domain.key_scope import ANOTHER_KEY, check_pool, forbid
 from metaserver.domain.repositories import backup_key, need_repository
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING, TOUCHES, Touches
@@ -88,7 +88,17 @@ def check_role(key: KeyRecord, method: str) -> Condition:
     """Returns the condition that is left to check. Raises RefusedError."""
     if (grant := RPCS.get(method, UNDECLARED).grant) is None:
         forbid(key, f"call {method}", "Only servers make this call, with the cluster's keyring.")
-    return always if key.is_unlimited else grant.get(key.role) or forbid(key, f"call {method}")
+    if key.is_unlimited:
+        return always
+    return grant.get(key.role) or forbid(key, f"call {method}", _weakest_key(grant))
+
+
+def _weakest_key(grant: Grant) -> str:
+    """The remedy for a key whose role the grant lacks."""
+    for role in (Role.VIEWER, Role.PROVISIONER):
+        if role in grant:
+            return f"That takes a {role}'s key. Ask an admin of the cluster for one."
+    return ANOTHER_KEY
 
 
 def check_call(state: MetaState, key: KeyRecord, method: str, request: Any) -> None:

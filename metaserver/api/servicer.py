@@ -11,8 +11,6 @@ from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import replace
 from typing import Any
 
-from curve_py.access.remedies import remedy_for
-from curve_py.errors import CurveError
 from curve_py.service.callers import caller
 from metaserver.api.convert import check_header
 from metaserver.api.gatekeeper import judging, key_name
@@ -48,13 +46,8 @@ class Servicer:
             asker = None if RPCS[method].unsigned else caller.get()
             if asker and (name := key_name(asker, request)):
                 caller.set(replace(asker, key=name))
-                try:
-                    with judging(name, self._replicator.state, request):
-                        return await self._for_key(name, method, handler, request, context)
-                except CurveError as error:
-                    if key := self._replicator.state.keys.get(name):
-                        error.remedy = remedy_for(key.role, key.pool, error.remedy)
-                    raise
+                with judging(name, self._replicator.state, request):
+                    return await self._for_key(name, method, handler, request, context)
             try:
                 with guarded_by(request.header):
                     await guard_hidden(self._replicator, method, request)

@@ -35,7 +35,7 @@ def valid_key(state: MetaState, name: str, created_at_ms: int = 0) -> KeyRecord:
     """`created_at_ms` tells a key from a later one with the same name."""
     key = state.keys.get(name)
     if key is None or not key.public_keys or created_at_ms not in (0, key.created_at_ms):
-        remedy = "Get a new one with `curve key create`."
+        remedy = "Ask an admin of the cluster for a new one, which `curve key create` makes."
         raise RefusedError(Reason.FORBIDDEN, f"The key '{name}' was revoked.", remedy)
     return key
 

@@ -295,7 +295,7 @@ class MetaState:
             raise RefusedError(
                 Reason.CONFLICT,
                 f"Volume '{volume.name}' is exported on NVMe/TCP gateways.",
-                f"{freeing(volume)}."
+                f"{freeing(self.nodes, volume)}."
                 if export.published
                 else command_text("End the export with `curve gateway unexport {}`.", volume.name),
             )

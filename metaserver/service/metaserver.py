@@ -161,7 +161,7 @@ class Metaserver:
         except TimeoutError:
             raise CurveTimeoutError(
                 "Not every copyset has confirmed yet that whoever had the volume is fenced.",
-                "Check that a majority of each copyset's chunkservers runs (curve task list says "
+                "Check that a majority of each copyset's chunkservers runs (`curve task list` says "
                 "what waits), and ask again.",
             ) from None
 

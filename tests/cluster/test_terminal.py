@@ -298,12 +298,31 @@ def test_a_limited_key_gets_its_own_lists_and_can_undo(cluster, curve):
     assert "Ask an admin" in curve("volume delete twin", 1, key="n1")
 
 
+def test_the_remedies_about_a_publication_work_without_kubernetes(cluster, curve):
+    def follow(refusal):
+        assert not re.search("pods|kubernetes|is attached|admin's", refusal, re.IGNORECASE)
+        curve(re.search("`curve (.*?)`", refusal)[1], key="provider")
+
+    cluster.client("provider", "provisioner")
+    cluster.client("app1", "node")
+    curve("volume create lent 1MiB")
+    refusal = curve("volume show lent", 1, key="app1")
+    assert "with a provisioner's key" in refusal
+    follow(refusal)
+    curve("volume show lent", key="app1")
+    assert "takes a provisioner's key" in curve("volume delete lent", 1, key="app1")
+    follow(curve("volume delete lent", 1, key="provider"))
+    curve("volume delete lent --skip-trash", key="provider")
+
+
 def test_the_table_of_remedies_agrees_with_the_metaservers(cluster, curve):
     lines = (
         "status, events, key list, volume list, volume attachments, pool list, trash list, "
         "task list, share list, host list, scrub status, volume delete none, volume check none, "
         "volume headroom none, snapshot create none@1, task cancel 999, pool delete none, "
-        "gateway remove none, mirror demote none, feature enable"
+        "gateway remove none, mirror demote none, feature enable, protection, policy list, "
+        "policy pause none, policy run none, repository list, disk list, metaserver list, "
+        "feature list, security status, volume unpublish none"
     )
     for role, pool in ("viewer", ""), ("provisioner", ""), ("admin", "own"), ("node", ""):
         cluster.client(f"as-{role}", role, pool=pool)

@@ -39,7 +39,7 @@ def run(
                 pool.replica_count,
                 len(pool.store_ids),
                 pool.volume_count,
-                pool.failure_domain or "?",
+                "none" if pool.replica_count == 1 else pool.failure_domain or "?",
             )
             for pool in pools
         ],

@@ -72,8 +72,10 @@ def _latest(volume: pb.Volume) -> Repair:
             f"Request one with `{curve_command('volume repair {}', volume.name)}`.",
         )
     if cause := repair.expiry(clock.now_ms()):
-        failure = f"{cause} Stop the Pods that use it, repeat the command, and start them again."
-        return replace(repair, state=RepairState.FAILED, failure=failure)
+        remedy = "Stop the Pods that use it, repeat the command, and start them again."
+        if volume.is_share:
+            remedy = "Repeat the command once `curve share list` shows that the share has a server."
+        return replace(repair, state=RepairState.FAILED, failure=f"{cause} {remedy}")
     return repair
 
 

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from curve_py.access.key import Role
-from curve_py.access.remedies import referral
+from curve_py.access.remedies import remedy_for
 from curve_py.base.chart import own_release
 from curve_py.client.access import security as security_operations
 from curve_py.client.access.keys import own_key
@@ -89,8 +89,7 @@ def for_own_key(report: HealthReport) -> Operation[HealthReport]:
         return report
 
     def told(found: Finding) -> Finding:
-        commands = (" ".join(s.argv[:3]) for each in found.remedies for s in each.steps if s.argv)
-        return replace(found, remedy=referral(Role(key.role), key.pool, commands) + found.remedy)
+        return replace(found, remedy=remedy_for(Role(key.role), key.pool, found.remedy))
 
     findings, notices = map(told, report.findings), map(told, report.notices)
     return replace(report, findings=tuple(findings), notices=tuple(notices))

@@ -137,7 +137,7 @@ class Attachments:
             if by_hand := attached_by_hand(volume, command.node_id):
                 raise ConflictError(
                     f"Volume '{volume.name}' is attached by {by_hand.holder}.",
-                    f"{freeing(volume, by_hand)}.",
+                    f"{freeing(self._replicator.state.nodes, volume, by_hand)}.",
                 )
             command = replace(command, publications_max=publications_max(volume))
         return await self._meta.change(command)

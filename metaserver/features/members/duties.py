@@ -90,7 +90,11 @@ class Membership:
         self._listed.adopt(roster)
         members = list(self._listed.members)
         views = await self._ask(members)
-        voters = set(self._node.status().voters)
+        status = self._node.status()
+        # The leader is up, even if it is too busy to answer its own call in time.
+        configured_ids = tuple(rules.staying_ids(self._listed.configured))
+        views.setdefault(self._listed.node_id, MemberView(configured_ids, status.contradicted))
+        voters = set(status.voters)
         up = {node_id for node_id, view in views.items() if not view.contradicted}
         former_ids = roster.former_ids if roster else ()
         return _Survey(roster, rules.Group(members, voters, up, former_ids), views)

@@ -348,7 +348,7 @@ class PoolMoves:
                 raise UnavailableError(
                     f"{each.holder} has '{volume.name}' attached, and has not confirmed the move. "
                     "It has stopped, is older than version 0.6.0, or has a key of one pool.",
-                    f"Restart or upgrade it. Or: {freeing(volume, each)}.",
+                    f"Restart or upgrade it. Or: {freeing(self._state.nodes, volume, each)}.",
                 )
         return tuple(each.attachment_id for each in volume.attachments)
 

@@ -58,7 +58,8 @@ def _lasting(state: MetaState, volume: Volume, pool: Pool) -> Iterator[tuple[str
             yield (
                 f"{attachment.holder} uses it with the key '{key.name}', which is limited to pool "
                 f"'{key.pool}'",
-                f"Give that client a key without a pool. Or: {freeing(volume, attachment)}.",
+                "Give that client a key without a pool. "
+                f"Or: {freeing(state.nodes, volume, attachment)}.",
             )
     for node_id in _barred_nodes(state, volume, pool):
         yield (
@@ -131,7 +132,7 @@ def check_switchable(state: MetaState, transfer: Transfer) -> None:
                 raise RefusedError(
                     Reason.CONFLICT,
                     f"Snapshot '{record.name}' is attached by {reader.holder}.",
-                    f"Wait until that has read it. Or: {freeing(record, reader)}.",
+                    f"Wait until that has read it. Or: {freeing(state.nodes, record, reader)}.",
                 )
     # A restore of the metadata would take that copy for the volume.
     for number in range(volume.moves + 1, moves_in(move.target_id)):

@@ -63,8 +63,8 @@ def write_off_members(state: MetaState, command: WriteOffMembers) -> Done:
         raise RefusedError(
             Reason.CONFLICT,
             f"Copyset {copyset_text(copyset.copyset_id)} has lost no replica for good.",
-            "Start its chunkservers; say of those whose data is gone: "
-            "curve chunkserver remove --lost.",
+            "Start its chunkservers; remove those whose data is gone with "
+            "`curve chunkserver remove --lost`.",
         )
     state.write_offs[copyset.copyset_id] = replace(
         known or WriteOff(copyset.copyset_id), lossless=command.lossless, keep=command.keep

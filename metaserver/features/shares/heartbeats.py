@@ -170,7 +170,8 @@ class ShareHeartbeats(ServerHeartbeats[ServerHeartbeat]):
     def problem_of(self, share: Share, volume: Volume) -> str:
         """Why the share is not being served, with the remedy; empty if it is."""
         if stray := volume.stray_attachment():
-            return f"Its volume is attached by {stray.holder}. {freeing(volume, stray)}."
+            remedy = freeing((), volume, stray)  # Pods reach a share only through its server
+            return f"Its volume is attached by {stray.holder}. {remedy}."
         if wait := self._wait_text(share, volume):
             return wait
         if not share.server:

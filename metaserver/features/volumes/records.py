@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
@@ -264,21 +265,30 @@ def ending(volume_name: str, attachment_id: int) -> str:
     return command_text("`curve volume detach {} --attachment {}`", volume_name, attachment_id)
 
 
-def freeing(volume: Volume, attachment: Attachment | None = None) -> str:
+def freeing(
+    kubernetes_nodes: Container[str], volume: Volume, attachment: Attachment | None = None
+) -> str:
     """Tells how the volume's user can release it without I/O errors in a mounted file system.
 
-    The sentence lacks its full stop. Without an attachment, it is about the first publication.
+    The sentence lacks its full stop. Without an attachment, it is about the publications. The
+    words depend on the user's node, because one cluster can serve both Kubernetes and other hosts.
     """
-    node_id = attachment.node_id if attachment else volume.publications[0].node_id
-    if attachment is None or volume.publication(node_id):
+    published = [each.node_id for each in volume.publications]
+    if attachment:
+        published = [each for each in published if each == attachment.node_id]
+    if any(each in kubernetes_nodes for each in published):
         return (
             "End the pods that use it, and try again once Kubernetes has detached it; where "
             f"Kubernetes has forgotten it, use {unpublishing(volume.name)}"
         )
-    if node_id:
-        return f"Unmount it on {node_id}, " + command_text(
-            "then run `curve volume detach {}` there", volume.name
-        )
+    if attachment is None:
+        return f"Run {unpublishing(volume.name)}"
+    if node_id := attachment.node_id:
+        detach = command_text("`curve volume detach {}`", volume.name)
+        steps = f"Unmount it on {node_id}, then run {detach} there"
+        if published:
+            steps += f" (it stays published until {unpublishing(volume.name, node_id)})"
+        return steps
     end = ending(volume.name, attachment.attachment_id)
     if attachment.holder.startswith(VHOST_USER_EXPORT_HOLDER):
         return (
@@ -301,9 +311,7 @@ def freeing(volume: Volume, attachment: Attachment | None = None) -> str:
 
 
 def unpublishing(volume_name: str, node_id: str = "") -> str:
-    """Returns the command that takes a volume from a node that Kubernetes has forgotten, or from
-    all nodes.
-    """
+    """Returns the command that takes a volume from a node, or from all nodes."""
     if not node_id:
         return command_text("`curve volume unpublish {}`", volume_name)
     return command_text("`curve volume unpublish {} --node {}`", volume_name, node_id)

@@ -71,7 +71,9 @@ def check_attach(state: MetaState, key: KeyRecord, command: AttachVolume) -> Non
     if volume is None or _may_attach(state, key, volume, command):
         return
     publish = command_text(
-        "Publish it in that mode: curve volume publish NAME --node {}", key.subject
+        "Publish it in that mode with a provisioner's key: curve volume publish {} --node {}",
+        command.name or "NAME",
+        key.subject,
     )
     forbid(key, f"attach this volume {command.mode}", publish if command.node_id else ANOTHER_KEY)
 
@@ -198,7 +200,7 @@ def attach_volume(state: MetaState, command: AttachVolume) -> Attached:
             "Replace the worker of that node's agent, which keeps the device "
             "(docs/reference/agent.md)."
             if old.node_id
-            else f"{freeing(volume, old)}; then attach it again.",
+            else f"{freeing(state.nodes, volume, old)}; then attach it again.",
         )
     attachment = Attachment(
         attachment_id=state.counters.next_attachment_id,
@@ -266,8 +268,8 @@ def _put_out(
             user = f"published to node {displaced[0].node_id}"
         is_by_hand = not (volume.publications or command.published)
         remedy = (
-            f"{freeing(volume, next(iter(fenced), None))}. If that user may lose its unsaved "
-            "writes, take the volume with --steal (in Python, steal=True)."
+            f"{freeing(state.nodes, volume, next(iter(fenced), None))}. If that user "
+            "may lose its unsaved writes, take the volume with --steal (in Python, steal=True)."
         )
         if is_by_hand:
             remedy += " For a live migration, use --migrate."

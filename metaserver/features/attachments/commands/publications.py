@@ -138,9 +138,9 @@ def need_node(state: MetaState, node_id: str) -> Node:
         keys = state.keys.values()
         if any(k.role is Role.NODE and k.subject == node_id and k.public_keys for k in keys):
             return Node(node_id, zone="", registered_at_ms=0)
-        remedy = "A node registers when its CSI driver starts."
-        if keys:
-            remedy += " Any other node needs a key: see `curve key list`."
+        remedy = "A node needs a key with the role node: see `curve key list`."
+        if state.nodes or not keys:
+            remedy += " A node of Kubernetes registers when its CSI driver starts."
         raise RefusedError(Reason.NOT_FOUND, f"There is no node '{node_id}'.", remedy)
     return node
 
@@ -225,11 +225,16 @@ def add_publication(state: MetaState, command: PublishVolume) -> Published:
         return Published(volume.volume_id, known)
     for other in volume.publications:
         if single_node or other.single_node:
+            when = "Once it is detached there"
+            if other.node_id in state.nodes:
+                when = (
+                    "Kubernetes unpublishes it when its pods there have ended; if it has "
+                    "forgotten them"
+                )
             raise RefusedError(
                 Reason.CONFLICT,
                 f"Volume '{volume.name}' is published to node {other.node_id}, {other.mode}.",
-                "Kubernetes unpublishes it when its pods there have ended; if it has forgotten "
-                f"them: {unpublishing(volume.name, other.node_id)}.",
+                f"{when}: {unpublishing(volume.name, other.node_id)}.",
             )
     strangers = [a for a in volume.attachments if a.node_id != command.node_id]
     for attachment in conflicting(strangers, command.mode):
@@ -237,7 +242,7 @@ def add_publication(state: MetaState, command: PublishVolume) -> Published:
             raise RefusedError(
                 Reason.CONFLICT,
                 f"Volume '{volume.name}' is attached {attachment.mode} by {attachment.holder}.",
-                f"{freeing(volume, attachment)}.",
+                f"{freeing(state.nodes, volume, attachment)}.",
             )
     if len(volume.publications) >= command.publications_max:
         raise RefusedError(

@@ -200,8 +200,9 @@ def remove_chunkserver(state: MetaState, command: RemoveChunkserver) -> Chunkser
         raise RefusedError(
             Reason.CONFLICT,
             f"The chunkserver still holds replicas of {held} copysets.",
-            "Drain it first and wait until it is empty: curve chunkserver drain, curve task list. "
-            "If its data is gone for good: curve chunkserver remove --lost.",
+            "Drain it first with `curve chunkserver drain`, and wait until it is empty "
+            "(`curve task list`). If its data is gone for good: "
+            "curve chunkserver remove --lost.",
         )
     chunkserver = replace(chunkserver, maintenance_until_ms=0)
     removed = _set_life(state, chunkserver, ChunkserverLife.REMOVED)

@@ -271,7 +271,7 @@ def check_unused(state: MetaState, volume: Volume, participle: str) -> None:
     raise RefusedError(
         Reason.CONFLICT,
         f"Volume '{volume.name}' is {use}, so it cannot be {participle}.",
-        f"{freeing(volume, attachment)}.",
+        f"{freeing(state.nodes, volume, attachment)}.",
     )
 
 

@@ -121,7 +121,7 @@ def begin_load(
         raise RefusedError(
             Reason.FULL,
             f"{LOADS_MAX} volumes are being loaded, which is the most at once.",
-            "Wait for some of them (curve task list), or load an image once and clone it.",
+            "Wait for some of them (`curve task list`), or load an image once and clone it.",
         )
     port = free_port(state) if share else 0
     volume = create_volume(state, replace(wanted, size_bytes=wanted.size_bytes or size_bytes))

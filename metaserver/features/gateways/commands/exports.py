@@ -231,7 +231,7 @@ def _check_by_hand(state: MetaState, export: Export) -> None:
         raise RefusedError(
             Reason.CONFLICT,
             f"Kubernetes manages the export of volume '{volume.name}'.",
-            f"{freeing(volume)}.",
+            f"{freeing(state.nodes, volume)}.",
         )
 
 
@@ -249,5 +249,5 @@ def _check_unused(state: MetaState, volume: Volume) -> None:
         raise RefusedError(
             Reason.CONFLICT,
             f"Volume '{volume.name}' is in use by {user}.",
-            f"{freeing(volume, first)}.",
+            f"{freeing(state.nodes, volume, first)}.",
         )

@@ -58,7 +58,9 @@ def review_publications(state: MetaState) -> Iterator[Difference]:
             published = f"published to node {each.node_id}, {each.mode}"
             if obstacle := _obstacle(state, volume, each.node_id):
                 text = f"'{volume.name}' is no longer {published}, because {obstacle}."
-                remedy = "Publish it again if the node needs it; on Kubernetes, restart its Pods."
+                remedy = "Publish it again if the node needs it."
+                if each.node_id in state.nodes:
+                    remedy = "If the node still needs it, restart its Pods there."
                 yield Difference("publication_ended", volume.name, text, remedy)
             else:
                 kept.append(each)

@@ -115,7 +115,7 @@ def take_share(state: MetaState, command: TakeShare) -> ShareChanged:
         raise RefusedError(
             Reason.CONFLICT,
             f"The volume of share '{volume.name}' is attached by {stray.holder}.",
-            f"{freeing(volume, stray)}.",
+            f"{freeing(state.nodes, volume, stray)}.",
         )
     publication = Publication(node_id, AttachMode.EXCLUSIVE, True, command.at_ms)
     own = tuple(a for a in volume.attachments if a.node_id == node_id)

@@ -356,7 +356,7 @@ def delete_snapshot(state: MetaState, command: DeleteSnapshot) -> Deleted:
             raise RefusedError(
                 Reason.CONFLICT,
                 f"Volume '{transfer.name}' is still being copied from snapshot '{snapshot.name}'.",
-                "Wait for the copy (curve task list), or delete that volume for good.",
+                "Wait for the copy (`curve task list`), or delete that volume for good.",
             )
     if not command.force and (user := _user_of(state, snapshot)):
         raise RefusedError(
@@ -378,7 +378,9 @@ def _user_of(state: MetaState, snapshot: Volume) -> tuple[str, str] | None:
             )
             return f"being read by {transfer.holder}", remedy
     if snapshot.publications:
-        return f"published to node {snapshot.publications[0].node_id}", freeing(snapshot)
+        return f"published to node {snapshot.publications[0].node_id}", freeing(
+            state.nodes, snapshot
+        )
     if snapshot.volume_id in state.exports:
         remedy = command_text("End the export with `curve gateway unexport {}`", snapshot.name)
         return "exported on NVMe/TCP gateways", remedy
@@ -388,7 +390,7 @@ def _user_of(state: MetaState, snapshot: Volume) -> tuple[str, str] | None:
         ignored.add(move.holder)
     for attachment in snapshot.attachments:
         if attachment.holder not in ignored and not mirrors.is_worker(attachment.holder):
-            return f"attached by {attachment.holder}", freeing(snapshot, attachment)
+            return f"attached by {attachment.holder}", freeing(state.nodes, snapshot, attachment)
     return None
 
 

@@ -240,7 +240,7 @@ def delete_volume(state: MetaState, command: DeleteVolume) -> Deleted:
         if share is not None:
             _check_share_unused(volume, share)
         if share is None or volume.stray_attachment() is not None:
-            _check_unused(volume)
+            _check_unused(state, volume)
     if move := state.transfers.moves.get(volume.volume_id):
         state.postpone_if_paused(volume)
         transfers.abandon(state, move, move.started_at_ms, "The volume was deleted.", "")
@@ -278,17 +278,18 @@ def _check_not_mirrored(volume: Volume) -> None:
         )
 
 
-def _check_unused(volume: Volume) -> None:
+def _check_unused(state: MetaState, volume: Volume) -> None:
     if volume.attachments or volume.publications:
         users = {a.holder for a in volume.attachments}
         users |= {f"published to node {p.node_id}" for p in volume.publications}
         holders = ", ".join(sorted(users))
+        use = f"attached ({holders})" if volume.attachments else holders
         # A device first: it may be mounted.
         first = min(volume.attachments, key=lambda a: not a.node_id, default=None)
         raise RefusedError(
             Reason.CONFLICT,
-            f"Volume '{volume.name}' is attached ({holders}).",
-            f"{freeing(volume, first)}; --force deletes it all the same.",
+            f"Volume '{volume.name}' is {use}.",
+            f"{freeing(state.nodes, volume, first)}; --force deletes it all the same.",
         )
 
 

@@ -112,11 +112,15 @@ def _check_unused(state: MetaState, record: Volume) -> None:
         _refuse(record, f"published to node {node_id}", "Stop the Pods that use it.")
     users = (each for each in record.attachments if not mirrors.is_worker(each.holder))
     if user := record.stray_attachment() if share else next(users, None):
-        remedy = "Wait for that copy" if user.holder == COPY_HOLDER else freeing(record, user)
+        remedy = (
+            "Wait for that copy"
+            if user.holder == COPY_HOLDER
+            else freeing(state.nodes, record, user)
+        )
         _refuse(record, f"attached by {user.holder}", f"{remedy}.")
     if record.publications and not share:
         node_id = record.publications[0].node_id
-        _refuse(record, f"published to node {node_id}", f"{freeing(record)}.")
+        _refuse(record, f"published to node {node_id}", f"{freeing(state.nodes, record)}.")
 
 
 def _refuse(record: Volume, use: str, remedy: str) -> NoReturn:

@@ -45,7 +45,11 @@ def set_sector_size(state: MetaState, command: SetSectorSize) -> Volume:
         remedy = "Copy its data into a new encrypted volume with that --sector-size."
         _refuse(volume, "encrypted, and its LUKS2 header has the sector size", remedy)
     if volume.attachments or volume.publications:
-        _refuse(volume, "in use", f"{freeing(volume, next(iter(volume.attachments), None))}.")
+        _refuse(
+            volume,
+            "in use",
+            f"{freeing(state.nodes, volume, next(iter(volume.attachments), None))}.",
+        )
     if is_exact_size(volume.size_bytes):
         grow = command_text(
             "curve volume resize {} {}", volume.name, round_to_sectors(volume.size_bytes)

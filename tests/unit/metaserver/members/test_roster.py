@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from itertools import combinations
+from types import SimpleNamespace
 
 import pytest
 
@@ -24,6 +25,7 @@ from metaserver.features.members.commands import (
     plan_change,
     plan_edit,
 )
+from metaserver.features.members.duties import Membership
 from metaserver.features.members.member_list import MemberList
 from metaserver.features.members.records import Member
 
@@ -43,6 +45,19 @@ def leaving(member):
 def group(*members, down=(), joining=(), former=()):
     voters = ids(*members)
     return Group([*members, *joining], voters, voters - ids(*down), list(ids(*former)))
+
+
+async def test_a_leader_that_misses_its_own_call_counts_itself_as_up():
+    async def no_answers(_members):
+        return {}
+
+    replicator = SimpleNamespace(state=MetaState(), awaits_restore=True)
+    node = SimpleNamespace(status=lambda: SimpleNamespace(voters=ids(A, B, C), contradicted=False))
+    membership = Membership(replicator, node, MemberList(A.node_id, [A, B, C], None), no_answers)
+    assert await membership.find_up() == ids(A)
+    with pytest.raises(RefusedError) as refused:
+        await membership.change(None, C.node_id)
+    assert refused.value.refusal.remedy == f"First start, replace or remove {B.grpc_address}."
 
 
 def test_of_two_concurrent_changes_only_the_first_counts():

@@ -9,6 +9,8 @@ import pytest
 import typer
 from harness.virtual.clock import EPOCH_SECONDS
 
+from curve_py.access.key import Role
+from curve_py.access.remedies import can_run, remedy_for
 from curve_py.cli.tree import app
 from curve_py.errors import UnauthenticatedError, UnavailableError
 from curve_py.proto import gateway_pb2, health_pb2, share_pb2
@@ -202,7 +204,8 @@ def moved(survey, release):
 
 @pytest.fixture(scope="module")
 def findings(release):
-    keyrings = troubled_keyring(1, managed=False), troubled_keyring(NOW_MS + 10**9, managed=True)
+    expiring = troubled_keyring(NOW_MS + 10**9, managed=bool(release))
+    keyrings = troubled_keyring(1, managed=False), expiring
     surveys = (troubled_servers(), troubled_volumes(), *keyrings)
     reports = [diagnosis.diagnose(moved(each, release)) for each in surveys]
     worded = site_of_nodes({}, release).worded
@@ -283,7 +286,16 @@ def test_remedies_name_only_the_commands_of_their_place(findings, release):
             for step in (each for each in steps if re.search(r"\blogs?\b", each.text)):
                 assert re.search(r"`kubectl -n storage logs ", step.text), found
         else:
-            assert "kubectl" not in found.remedy, found
+            assert not re.search(r"kubectl|[Hh]elm|chart's", found.remedy), found
+
+
+@pytest.mark.parametrize("role", [Role.VIEWER, Role.PROVISIONER, Role.ADMIN])
+@pytest.mark.parametrize("pool", ["", "p"])
+def test_a_key_is_told_exactly_if_it_may_not_run_a_command(findings, role, pool):
+    for found in findings:
+        named = re.findall(r"(?<!-- )\bcurve [a-z][a-z-]*(?: [a-z][a-z-]*)?", found.remedy)
+        is_barred = not all(can_run(role, pool, each) for each in named)
+        assert ("key may not run" in remedy_for(role, pool, found.remedy)) == is_barred, found
 
 
 def test_the_host_commands_of_all_branches_have_words_for_kubernetes():
