@@ -100,6 +100,14 @@ def test_a_command_names_each_option_once_and_leaves_out_the_common_ones() -> No
     assert "--json" not in section
 
 
+def test_a_repeated_option_links_to_the_command_that_explains_it() -> None:
+    text = commands.blocks()["commands/all"]
+    sections = {each.partition("\n")[0]: each for each in text.split("### curve ")}
+    assert "- `--cron LINE`: Run at" in sections["policy create"]
+    assert re.search(r"`--cron`.*: See .*\(#curve-policy-create\)", sections["policy update"])
+    assert "- `--no-backup`: Take only snapshots." in sections["policy update"]
+
+
 def test_the_page_lists_the_options_that_the_native_store_accepts() -> None:
     """This table is written by hand, because its defaults are spread over C++ headers."""
     glue = (ROOT / "curve_py/_native/store_glue.h").read_text()

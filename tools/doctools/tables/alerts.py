@@ -1,30 +1,24 @@
-"""The Prometheus alerts, from the rules that the chart ships."""
+"""The names of the Prometheus alerts, from the rules that the chart ships and that explain them."""
 
 from __future__ import annotations
 
-import re
-
 import yaml
 
-from doctools.markdown import code, prose, table
+from doctools.markdown import codes, table
 from doctools.tables.chart import CHART
 
 
 def blocks() -> dict[str, str]:
     groups = yaml.load((CHART / "files/alerts.yaml").read_bytes(), yaml.CSafeLoader)["groups"]
-    rows = (
-        (
-            code(rule["alert"]),
-            rule["labels"]["severity"],
-            rule.get("for", ""),
-            prose(_with_placeholders(rule["annotations"]["summary"])),
-        )
-        for group in groups
-        for rule in group["rules"]
-    )
-    return {"alerts": table(("alert", "severity", "after", "summary"), rows)}
+    names: dict[tuple[str, str], list[str]] = {}
+    for group in groups:
+        for rule in group["rules"]:
+            urgency = (rule["labels"]["severity"], rule.get("for", "0m"))
+            names.setdefault(urgency, []).append(rule["alert"])
+    ordered = sorted(names, key=lambda urgency: (urgency[0], _seconds(urgency[1])))
+    rows = ((*urgency, codes(names[urgency])) for urgency in ordered)
+    return {"alerts": table(("severity", "after", "alerts"), rows)}
 
 
-def _with_placeholders(summary: str) -> str:
-    summary = re.sub(r"\{\{ \$labels\.(\w+) \}\}", lambda label: label[1].upper(), summary)
-    return re.sub(r"\{\{ \$value.*?\}\}", "N", summary.replace("| humanizePercentage }}", "}} %"))
+def _seconds(duration: str) -> int:
+    return int(duration[:-1]) * {"s": 1, "m": 60, "h": 3600, "d": 86400}[duration[-1]]

@@ -11,7 +11,7 @@ import typer.main
 
 from curve_py.cli.tree import app
 
-from doctools.markdown import code, described, prose, table
+from doctools.markdown import code, codes, described, prose, table
 
 # The page explains these options once, because nearly every command has them.
 # The value is part of the key: `curve up` and `curve bench run` reuse two of the names.
@@ -31,9 +31,10 @@ def blocks() -> dict[str, str]:
     verbs: dict[str, list[str]] = {}
     for name in commands:
         group, _, verb = name.rpartition(" ")
-        verbs.setdefault(group, []).append(f"[{verb}](#{name.replace(' ', '-')})")
+        verbs.setdefault(group, []).append(_link(verb, name))
     rows = [(code(group), ", ".join(links)) for group, links in verbs.items()]
-    sections = (_section(name, command) for name, command in commands.items())
+    explainers: dict[str, str] = {}
+    sections = [_section(name, command, explainers) for name, command in commands.items()]
     return {"commands": table(("command", "verbs"), rows), "commands/all": "\n\n".join(sections)}
 
 
@@ -52,7 +53,7 @@ def paragraphs(name: str, command: Any) -> list[str]:
     return described(command.help, code(name), "Give its function a docstring.").split("\n\n")
 
 
-def _section(name: str, command: Any) -> str:
+def _section(name: str, command: Any, explainers: dict[str, str]) -> str:
     """The synopsis leaves out the optional flags that the list below it explains."""
     parameters = [
         each for each in command.params if not each.hidden and spelling(each) not in _COMMON
@@ -72,14 +73,34 @@ def _section(name: str, command: Any) -> str:
     parts += [
         textwrap.fill(text, 120, break_on_hyphens=False) for text in paragraphs(name, command)
     ]
-    rows = [
-        f"- {code(_listed(parameter))}{default(parameter)}: "
-        + " ".join(prose(parameter.help).split())
-        for parameter in explained
-    ]
-    if rows:
-        parts.append("\n".join(rows))
+    if explained:
+        parts.append("\n".join(_rows(name, explained, explainers)))
     return "\n\n".join(parts)
+
+
+def _rows(name: str, parameters: list[Any], explainers: dict[str, str]) -> Iterator[str]:
+    """Explains each parameter, or links to an earlier command that has the very same one.
+
+    `explainers` has the first command of each row so far, and gains this command's new rows.
+    """
+    repeated: dict[str, dict[str, str]] = {}
+    for parameter in parameters:
+        meaning = " ".join(prose(parameter.help).split())
+        row = f"- {code(_listed(parameter))}{default(parameter)}: {meaning}"
+        explainer = explainers.setdefault(row, name)
+        if explainer == name:
+            yield row
+        else:
+            repeated.setdefault(explainer, {})[row] = _listed(parameter).split()[0]
+    for explainer, rows in repeated.items():
+        link = _link(explainer.removeprefix("curve "), explainer)
+        reference = f"- {codes(rows.values())}: See {link}."
+        # A short explanation serves the reader better than a link that is as long.
+        yield min("\n".join(rows), reference, key=lambda text: len(text.split()))
+
+
+def _link(text: str, name: str) -> str:
+    return f"[{text}](#{name.replace(' ', '-')})"
 
 
 def _listed(parameter: Any) -> str:

@@ -19,6 +19,13 @@ _PLUMBING = frozenset(
         *("chunk_status", "remember", "secret", "settle", "submit", "take_map"),
     }
 )
+# These only return a group of calls, and the page names each above the table of its group.
+_ACCESSORS = frozenset(
+    {
+        *("backups", "gateways", "keys", "membership", "mirrors", "policies", "repositories"),
+        *("security", "shares", "snapshots", "transfers", "trash", "volumes"),
+    }
+)
 
 
 def blocks() -> dict[str, str]:
@@ -58,6 +65,8 @@ def _calls(blocking: type) -> str:
     """The asyncio class has the same calls, so one table describes both."""
     rows = []
     for name, member in sorted(_members(blocking).items()):
+        if blocking is client.Cluster and name in _ACCESSORS:
+            continue
         summary = (inspect.getdoc(member) or "").partition("\n\n")[0]
         meaning = described(summary, f"{blocking.__name__}.{name}", "Give it a docstring.")
         rows.append((code(_signature(name, member)), meaning))

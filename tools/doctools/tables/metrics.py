@@ -8,6 +8,7 @@ from csi_driver.share_server import metrics as share_server
 from curve_py.programs.exporter import metrics as export_metrics
 from curve_py.programs.gateway import metrics as gateway
 from curve_py.service import rpc_metrics, volume_metrics
+from curve_py.service.metric_spec import MetricSpec
 from metaserver.entrypoints import metrics as metaserver
 from metaserver.features.gateways import metrics as gateway_metrics
 from metaserver.features.mirrors import metrics as mirror_metrics
@@ -16,7 +17,7 @@ from metaserver.features.status import cluster_metrics, health_metrics, transfer
 from metaserver.features.status import volume_metrics as each_volume
 from node_agent import metrics as agent
 
-from doctools.markdown import code, codes, prose, table
+from doctools.markdown import code, prose, table
 
 _METRICS = {
     "cluster": (
@@ -43,16 +44,13 @@ _METRICS = {
 def blocks() -> dict[str, str]:
     return {
         f"metrics/{process}": table(
-            ("metric", "type", "labels", "meaning"),
-            (
-                (
-                    code(f"{spec.name}_total" if spec.kind == "counter" else spec.name),
-                    spec.kind,
-                    codes(spec.labels),
-                    prose(spec.help),
-                )
-                for spec in specs
-            ),
+            ("metric and labels", "type", "meaning"),
+            ((code(_series(spec)), spec.kind, prose(spec.help)) for spec in specs),
         )
         for process, specs in _METRICS.items()
     }
+
+
+def _series(spec: MetricSpec) -> str:
+    name = f"{spec.name}_total" if spec.kind == "counter" else spec.name
+    return f"{name}{{{','.join(spec.labels)}}}" if spec.labels else name

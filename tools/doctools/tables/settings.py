@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import socket
 from collections.abc import Container, Iterator
 from typing import Any, Literal, get_args, get_origin, get_type_hints
@@ -75,11 +76,19 @@ SERVICES: dict[str, type[ServiceSettings]] = {
 
 def blocks() -> dict[str, str]:
     shared = ServiceSettings.model_fields
+    of_servers = set(rows(MetaserverSettings, shared)) & set(rows(ChunkserverSettings, shared))
+    server_keys = {key.strip("`") for key, *_ in of_servers}
+    left_out = {name: {*shared} for name in SERVICES}
+    left_out["metaserver"] |= server_keys
+    left_out["chunkserver"] |= server_keys
     return {
         "settings/shared": _table(ServiceSettings, ()),
+        "settings/servers": _table(
+            MetaserverSettings, MetaserverSettings.model_fields.keys() - server_keys
+        ),
         "settings/members": _table(MemberSettings, ()),
         "settings/store-options": _table(StoreOptions, ()),
-        **{f"settings/{name}": _table(model, shared) for name, model in SERVICES.items()},
+        **{f"settings/{name}": _table(model, left_out[name]) for name, model in SERVICES.items()},
     }
 
 
@@ -111,7 +120,7 @@ def _type(hint: Any, field: FieldInfo) -> str:
         for constraint in field.metadata
         if hasattr(constraint, attribute)
     ]
-    return ", ".join([name, *bounds])
+    return re.sub(r"at least (\S+), at most ", r"\1 to ", ", ".join([name, *bounds]))
 
 
 def _default(hint: Any, field: FieldInfo) -> str:
