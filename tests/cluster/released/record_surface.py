@@ -190,8 +190,8 @@ def declared_names(source):
 
     yield from ((f"finding {code}", "") for code in CODES)
     page = (source / "docs/reference/metrics.md").read_text()
-    for name, kind in re.findall(r"^\| `(curve_\w+).*?\| (counter|gauge|histogram) ", page, re.M):
-        yield f"metric {name}", kind
+    for name, kind in re.findall(r"^\| `(curve_\w+)[^`]*`(?: \((\w+)\))? \|", page, re.M):
+        yield f"metric {name}", kind or ("counter" if name.endswith("_total") else "gauge")
 
 
 def bench_report():

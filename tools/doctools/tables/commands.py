@@ -24,6 +24,30 @@ _COMMON = (
     "--if-needed",
 )
 _YES = "--yes|-y"  # The page explains it too, but a synopsis shows it.
+# These guides say all that a command's help says after its first paragraph, so the page links to
+# them instead.
+_GUIDES = {
+    "curve upgrade": "guides/upgrading.md#upgrading-the-services",
+    "curve leave": "guides/maintenance.md#removing-a-disk-or-a-host",
+    "curve join": "guides/several-hosts.md#gateways-share-servers-and-workers",
+    "curve volume import": "guides/images.md",
+    "curve volume move": "guides/pools.md#moving-a-volume-to-another-pool",
+    "curve volume headroom": "guides/failures.md#a-full-pool",
+    "curve key revoke": "security.md#revoking",
+    "curve snapshot create": "guides/snapshots.md#taking-a-snapshot",
+    "curve policy create": "guides/backups.md#policies",
+    "curve mirror demote": "guides/mirroring.md#a-planned-switch",
+    "curve metadata restore": "guides/recovery.md#when-all-metaservers-are-lost",
+    "curve share create": "guides/shares.md#without-kubernetes",
+    "curve chunkserver drain": "guides/maintenance.md#removing-a-disk-or-a-host",
+    "curve disk grow": "guides/maintenance.md#growing-a-store",
+    "curve disk replace": "guides/failures.md#replacing-a-disk",
+    "curve disk remove": "guides/by-files.md#several-stores-on-a-disk",
+    "curve host move": "guides/maintenance.md#changing-addresses",
+    "curve host remove": "guides/failures.md#a-dead-host",
+    "curve security strict": "security.md#making-a-cluster-strict",
+    "curve security rotate-ca": "security.md#rotation",
+}
 
 
 def blocks() -> dict[str, str]:
@@ -70,9 +94,10 @@ def _section(name: str, command: Any, explainers: dict[str, str]) -> str:
             " ".join([name, *usages]), 110, subsequent_indent="    ", break_on_hyphens=False
         )
         parts.append(textwrap.indent(synopsis.replace("\0", " "), "    "))
-    parts += [
-        textwrap.fill(text, 120, break_on_hyphens=False) for text in paragraphs(name, command)
-    ]
+    texts = paragraphs(name, command)
+    if name in _GUIDES:
+        texts = [f"{texts[0]} See the [guide](../{_GUIDES[name]})."]
+    parts += [textwrap.fill(text, 120, break_on_hyphens=False) for text in texts]
     if explained:
         parts.append("\n".join(_rows(name, explained, explainers)))
     return "\n\n".join(parts)

@@ -44,13 +44,16 @@ _METRICS = {
 def blocks() -> dict[str, str]:
     return {
         f"metrics/{process}": table(
-            ("metric and labels", "type", "meaning"),
-            ((code(_series(spec)), spec.kind, prose(spec.help)) for spec in specs),
+            ("metric and labels", "meaning"),
+            ((_series(spec), prose(spec.help)) for spec in specs),
         )
         for process, specs in _METRICS.items()
     }
 
 
 def _series(spec: MetricSpec) -> str:
+    """Names the type only where the page's rule, which goes by the suffix, would be wrong."""
     name = f"{spec.name}_total" if spec.kind == "counter" else spec.name
-    return f"{name}{{{','.join(spec.labels)}}}" if spec.labels else name
+    labels = "{" + ",".join(spec.labels) + "}" if spec.labels else ""
+    implied = "counter" if name.endswith("_total") else "gauge"
+    return code(name + labels) + ("" if spec.kind == implied else f" ({spec.kind})")
