@@ -104,7 +104,7 @@ def test_a_repeated_option_links_to_the_command_that_explains_it() -> None:
     text = commands.blocks()["commands/all"]
     sections = {each.partition("\n")[0]: each for each in text.split("### curve ")}
     assert "- `--cron LINE`: Run at" in sections["policy create"]
-    assert re.search(r"`--cron`.*: See .*\(#curve-policy-create\)", sections["policy update"])
+    assert "[`--cron`](#curve-policy-create)" in sections["policy update"]
     assert "- `--no-backup`: Take only snapshots." in sections["policy update"]
 
 

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import itertools
 import json
-from collections.abc import Iterator, Mapping, Sequence
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import yaml
@@ -17,12 +18,18 @@ from doctools.markdown import code, described, table
 
 CHART = ROOT / "deploy/helm/curve"
 _DEFAULT_CHARACTERS_MAX = 80
+# Descriptions that differ only in the workload, which the value's name tells too.
+_SCHEDULING = {
+    r"Priority class of the (share )?\w+\.(?P<remark>)": "Priority class of the workload.",
+    r"Nodes that may run (the )?\w+\.(?P<remark>)": "Nodes that may run the workload.",
+    r"Tolerations of the \w+\.(?P<remark>.*)": "Tolerations of the workload.",
+}
 
 
 def blocks() -> dict[str, str]:
     text = (CHART / "values.yaml").read_text("utf-8")
     values = yaml.load(text, yaml.CSafeLoader)
-    rows = _rows(yaml.compose(text, yaml.CSafeLoader), values, "", text.splitlines())
+    rows = _merged(_rows(yaml.compose(text, yaml.CSafeLoader), values, "", text.splitlines()))
     classes = [
         (
             code(each["name"]),
@@ -48,6 +55,20 @@ def _rows(
             continue
         remedy = "Write a comment above it in values.yaml."
         yield code(name), _default(value), described(comment, f"The chart's value {name}", remedy)
+
+
+def _merged(rows: Iterable[tuple[str, str, str]]) -> Iterator[tuple[str, str, str]]:
+    """Gives the workloads' plain scheduling values one row for each kind and default, at the end."""
+    names: dict[tuple[str, str], list[str]] = {}
+    for name, default, meaning in rows:
+        for pattern, general in _SCHEDULING.items():
+            if found := re.fullmatch(pattern, meaning):
+                names.setdefault((default, general + found["remark"]), []).append(name)
+                break
+        else:
+            yield name, default, meaning
+    for (default, meaning), each in names.items():
+        yield ", ".join(each), default, meaning
 
 
 def _comment_above(lines: Sequence[str], index: int) -> str:

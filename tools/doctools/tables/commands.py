@@ -11,7 +11,7 @@ import typer.main
 
 from curve_py.cli.tree import app
 
-from doctools.markdown import code, codes, described, prose, table
+from doctools.markdown import code, described, prose, table
 
 # The page explains these options once, because nearly every command has them.
 # The value is part of the key: `curve up` and `curve bench run` reuse two of the names.
@@ -108,7 +108,7 @@ def _rows(name: str, parameters: list[Any], explainers: dict[str, str]) -> Itera
 
     `explainers` has the first command of each row so far, and gains this command's new rows.
     """
-    repeated: dict[str, dict[str, str]] = {}
+    links = []
     for parameter in parameters:
         meaning = " ".join(prose(parameter.help).split())
         row = f"- {code(_listed(parameter))}{default(parameter)}: {meaning}"
@@ -116,12 +116,9 @@ def _rows(name: str, parameters: list[Any], explainers: dict[str, str]) -> Itera
         if explainer == name:
             yield row
         else:
-            repeated.setdefault(explainer, {})[row] = _listed(parameter).split()[0]
-    for explainer, rows in repeated.items():
-        link = _link(explainer.removeprefix("curve "), explainer)
-        reference = f"- {codes(rows.values())}: See {link}."
-        # A short explanation serves the reader better than a link that is as long.
-        yield min("\n".join(rows), reference, key=lambda text: len(text.split()))
+            links.append(_link(code(_listed(parameter).split()[0]), explainer))
+    if links:
+        yield f"- As above: {', '.join(links)}."
 
 
 def _link(text: str, name: str) -> str:

@@ -78,7 +78,7 @@ def blocks() -> dict[str, str]:
     shared = ServiceSettings.model_fields
     of_servers = set(rows(MetaserverSettings, shared)) & set(rows(ChunkserverSettings, shared))
     server_keys = {key.strip("`") for key, *_ in of_servers}
-    left_out = {name: {*shared} for name in SERVICES}
+    left_out = {name: {*shared, "metaservers"} for name in SERVICES}  # The page states that key.
     left_out["metaserver"] |= server_keys
     left_out["chunkserver"] |= server_keys
     return {
