@@ -58,7 +58,7 @@ def _rows(
 
 
 def _merged(rows: Iterable[tuple[str, str, str]]) -> Iterator[tuple[str, str, str]]:
-    """Gives the workloads' plain scheduling values one row for each kind and default, at the end."""
+    """Gives the workloads' plain scheduling values a last row for each kind and default."""
     names: dict[tuple[str, str], list[str]] = {}
     for name, default, meaning in rows:
         for pattern, general in _SCHEDULING.items():
