@@ -5,6 +5,7 @@ The commands and the REST routes both filter with it. Pure, any thread.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
@@ -27,6 +28,13 @@ class Labelled(Protocol):
 
 
 Item = TypeVar("Item", bound=Labelled)
+
+
+def is_selector(search: str) -> bool:
+    """Whether the text of a search is meant as conditions on labels, valid or not. No name of a
+    volume, a claim or a node has one of these characters.
+    """
+    return bool(re.search(r"[=!,(]", search))
 
 
 class Selection:

@@ -79,8 +79,8 @@ def _verified(
         except (jwt.InvalidTokenError, RecursionError, TypeError, OverflowError):
             continue  # PyJWT raises the last two for an `exp` that is a list or infinite
     raise UnauthenticatedError(
-        "The token is incomplete, belongs to another cluster, or its key or secret is no longer "
-        "valid.",
+        "The token is incomplete or belongs to another cluster, or its key or secret was revoked "
+        "or replaced.",
         NEW_TOKEN,
     )
 

@@ -205,14 +205,16 @@ def test_markup_in_labels_and_searches_stays_text(page, client):
     client.client.call("CreateVolume", request)
     follow(page, "Volumes")
     page.get_by_role("searchbox").fill(MARKUP * 2)
-    expect(page.get_by_text("No volume matches")).to_contain_text(MARKUP * 2)
-    page.get_by_role("searchbox").fill(MARKUP)
+    expect(page.get_by_role("alert")).to_contain_text("<img")  # it is a bad selector
+    page.get_by_role("searchbox").fill("<b>none</b>")
+    expect(page.get_by_text("No volume matches")).to_contain_text("<b>none</b>")
+    page.get_by_role("searchbox").fill("<b>key</b>")
     expect(page.locator("tbody tr")).to_contain_text(MARKUP)
     follow(page, "marked")
     expect(figure(page, "Details", "Labels")).to_contain_text(f"<b>key</b>={MARKUP}")
     expect(page.locator("main img, main b")).to_have_count(0)
     page.go_back()
-    expect(page.get_by_role("searchbox")).to_have_value(MARKUP)
+    expect(page.get_by_role("searchbox")).to_have_value("<b>key</b>")
 
 
 def test_the_keyboard_is_enough(page, client):

@@ -6,6 +6,7 @@ An answer is a record of the library, extended where `curve --json` or a search 
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, fields
@@ -70,6 +71,11 @@ class Body(BaseModel):
 @dataclass(frozen=True, kw_only=True)
 class Page:
     next: Annotated[int | None, Field(description="`after` of the next page; null on the last.")]
+
+
+def name_rank(name: str) -> str:
+    """A key that sorts names in any letter case, and vm-2 before vm-10."""
+    return re.sub(r"0*([0-9]+)", lambda run: f"{len(run[1]):04}{run[1]}", name.casefold())
 
 
 def page_of(items: Sequence[Item], after: int, limit: int) -> tuple[Sequence[Item], int | None]:

@@ -14,7 +14,7 @@ const LIST_MAX = 500;
 const TASKS_MAX = 1500; // A policy can queue a backup of every volume.
 const READ_SECONDS = 15;
 const SLOW_SECONDS = 90; // for changes, backup repositories, and health without a quorum
-const BACKUPS_PER_PAGE = 100;
+export const BACKUPS_PER_PAGE = 100;
 
 export class ApiError extends Error {
   /**
@@ -30,10 +30,21 @@ export class ApiError extends Error {
   }
 }
 
+/** @param {ApiError} error A list of backups also fails when only its repository is down. */
+export const isOutage = ({ status, subject }) =>
+  [0, 503, 504].includes(status) && subject !== "backups";
+
+let onOutage = () => {};
+
+/** @param {() => void} listener Runs when the cluster has not served a request. For one caller. */
+export function watchOutages(listener) {
+  onOutage = listener;
+}
+
 /** @typedef {{seconds?: number, s3?: {accessKey?: string, secretKey?: string}}} Options */
 
 /** @type {(method: string, path: string, body?: object, options?: Options) => Promise<Answer>} */
-async function request(method, path, body, { seconds = SLOW_SECONDS, s3 } = {}) {
+async function send(method, path, body, { seconds = SLOW_SECONDS, s3 } = {}) {
   const token = currentToken();
   const headers = { Authorization: `Bearer ${token}`, "Content-Type": "application/json" };
   if (s3?.accessKey || s3?.secretKey) {
@@ -70,11 +81,15 @@ async function request(method, path, body, { seconds = SLOW_SECONDS, s3 } = {}) 
   }
 }
 
-const get = (path, query = {}, options = { seconds: READ_SECONDS }) =>
-  request("GET", `${path}?${new URLSearchParams(query)}`, undefined, options).catch((error) => {
-    error.subject = path.split("/").at(-1);
+/** @type {typeof send} */
+const request = (method, path, body, options) =>
+  send(method, path, body, options).catch((error) => {
+    if (method === "GET") error.subject = path.split("?")[0].split("/").at(-1);
+    if (isOutage(error)) onOutage();
     throw error;
   });
+const get = (path, query = {}, options = { seconds: READ_SECONDS }) =>
+  request("GET", `${path}?${new URLSearchParams(query)}`, undefined, options);
 const post = (path, body, s3) => request("POST", path, body, { s3 });
 
 /** @type {(path: string, field: string) => Promise<Answer[]>} The items of all pages. */
@@ -126,6 +141,7 @@ export const volumes = ({ search, health, pool }, after, { sort = "id", descendi
   get("volumes", {
     search,
     with_labels: true,
+    with_selector: true,
     health,
     pool,
     sort,
@@ -137,8 +153,8 @@ export const family = ({ name, volume_id: id }) =>
   get(`${pathOf(name)}/family`, { id, limit: LIST_MAX });
 export const usage = ({ name, volume_id: id }) => get(`${pathOf(name)}/usage`, { id });
 export const snapshotsOf = (volume_id) => get("snapshots", { volume_id, limit: LIST_MAX });
-export const snapshotsOfDeleted = (after) =>
-  get("snapshots", { volume_deleted: true, after, limit: VOLUMES_PER_PAGE });
+export const snapshotsOfDeleted = (after, { sort = "id", descending = false }) =>
+  get("snapshots", { volume_deleted: true, sort, descending, after, limit: VOLUMES_PER_PAGE });
 
 /** @type {(name: string, id: number) => Promise<Answer | null>} Only without an id, the name counts. */
 export async function volume(name, id) {
@@ -154,15 +170,21 @@ export async function volume(name, id) {
  * @param {{volume_id?: number, search?: string, cursor?: string}} query
  * @param {Record<string, string>} [repository]
  * @param {AbortSignal} [outdated]
+ * @param {number} [countMax]
  */
-export async function backups(query, { url = "", ...s3 } = {}, outdated = undefined) {
+export async function backups(
+  query,
+  { url = "", ...s3 } = {},
+  outdated = undefined,
+  countMax = BACKUPS_PER_PAGE,
+) {
   const found = [];
   for (let { cursor = "" } = query; ; ) {
-    const limit = BACKUPS_PER_PAGE - found.length;
+    const limit = Math.min(BACKUPS_PER_PAGE, countMax - found.length);
     const page = await get("backups", { ...query, url, cursor, limit }, { s3 });
     found.push(...page.backups);
     cursor = page.next_cursor;
-    if (!cursor || found.length === BACKUPS_PER_PAGE || outdated?.aborted)
+    if (!cursor || found.length === countMax || outdated?.aborted)
       return { ...page, backups: found };
   }
 }

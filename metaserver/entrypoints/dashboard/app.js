@@ -4,7 +4,7 @@
 import { Actions } from "./actions.js";
 import * as api from "./api.js";
 import { clock } from "./format.js";
-import { html, render, useLayoutEffect, useRef } from "./libraries.js";
+import { html, render, useLayoutEffect, useRef, useState } from "./libraries.js";
 import { Findings, Verdict } from "./overview/health.js";
 import { Overview } from "./overview/view.js";
 import { ONCE, useFailures, usePoll } from "./poll.js";
@@ -57,6 +57,21 @@ async function loadViews() {
   }
 }
 
+/** The health report, and whether a request has failed since the page asked for it. */
+function useHealth() {
+  const [, setChange] = useState(null);
+  const outageCount = useRef(0);
+  api.watchOutages(() => {
+    outageCount.current += 1;
+    setChange({});
+  });
+  const health = usePoll(async () => ({
+    outageCount: outageCount.current,
+    ...(await api.health()),
+  }));
+  return { ...health, isOvertaken: health.data?.outageCount !== outageCount.current };
+}
+
 function App() {
   const token = useToken();
   const route = useRoute();
@@ -69,7 +84,7 @@ function Dashboard({ view, query }) {
   const status = usePoll(api.status);
   const session = usePoll(api.session, [], ONCE).data;
   const failures = useFailures();
-  const health = usePoll(api.health);
+  const health = useHealth();
   const activity = usePoll(api.activity);
   const samples = useHistory(activity.atMs, activity.data?.total);
   const views = VIEWS.filter(({ needs }) => !needs || session?.allowed.includes(needs));
@@ -90,8 +105,9 @@ function Dashboard({ view, query }) {
   if (status.error?.status === 401) return html`<${SignIn} reason=${status.error.message} />`;
   // Health may take long, so the status is the first to show that a good verdict is old.
   const isOld = status.error && Date.now() - health.atMs > VERDICT_AGE_MS_MAX;
-  const report =
-    health.error || (isOld && health.data.health !== "ERROR") ? undefined : health.data;
+  const hasOutage = health.isOvertaken || failures.some(({ error }) => api.isOutage(error));
+  const isDoubtful = { OK: isOld || hasOutage, WARN: isOld }[health.data?.health];
+  const report = health.error || isDoubtful ? undefined : health.data;
   // Health answers also without a quorum, when the views have nothing current to show.
   const isCurrent = status.data && session && !status.error && !health.error;
   const findings = html`

@@ -22,6 +22,18 @@ export function replaceLink(link) {
 }
 
 /**
+ * Leaves a filter whose policy, pool or repository no longer exists.
+ * @param {boolean} isGone
+ * @param {string} link Of the same view without that filter.
+ */
+export function useWithoutGone(isGone, link) {
+  useLayoutEffect(() => {
+    const isShown = location.hash.split("?")[0] === link.split("?")[0]; // The user may just have left.
+    if (isGone && isShown) replaceLink(link);
+  }, [isGone]);
+}
+
+/**
  * Like `useState`, but Back and a reload bring the value back. It begins as an empty object.
  * @param {string} key Unique in its view.
  */

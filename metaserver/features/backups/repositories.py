@@ -42,13 +42,18 @@ class Access:
     secrets: TransferSecrets | None
 
 
-async def urls_of(state: MetaState, volume_name: str, volume_id: int = 0) -> list[str]:
-    """The repositories of one volume or, without a name or an id, of all."""
+async def urls_of(
+    state: MetaState, volume_name: str, volume_id: int = 0
+) -> tuple[list[str], list[str]]:
+    """The repositories of one volume or, without a name or an id, of all. The second list has the
+    named ones that hold backups of the key's volumes, but that the key may not use.
+    """
     remotes = await _remotes(state, volume_name, volume_id, with_ended=True)
     named = {n: e.url for n, e in state.repositories.items() if may_use(acting_key.get(), e)}
     name_of = {url: name for name, url in named.items()}
     used = (name_of.get(e.url, e.url) for e in remotes if not e.repository or e.url in named)
-    return list(dict.fromkeys([*used, *named]))[:PAGE_MAX]
+    barred = {e.url for e in remotes if e.repository} & (state.repositories.keys() - named)
+    return list(dict.fromkeys([*used, *named]))[:PAGE_MAX], sorted(barred)[:PAGE_MAX]
 
 
 async def access_to(

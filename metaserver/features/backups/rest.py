@@ -33,7 +33,7 @@ from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Rpc, blocking_call, only
 from curve_py.client.snapshots import operations as snapshot_operations
 from curve_py.client.transfers import operations as transfer_operations
-from curve_py.errors import CurveError, InvalidError
+from curve_py.errors import CurveError, ForbiddenError, InvalidError
 from curve_py.parsing.durations import parse_duration
 from curve_py.parsing.sizes import parse_rate
 from curve_py.proto.meta_pb2 import GetVolumeRequest, LoadVolumeRequest
@@ -238,6 +238,14 @@ async def _credentials(
 Credentials = Annotated[TransferSecrets | None, Depends(_credentials)]
 
 
+def _barred(name: str) -> SearchedRepository:
+    error = ForbiddenError(
+        f"Backups go to '{name}'. Your key cannot list that repository.",
+        "Ask an administrator of the cluster to list or restore them.",
+    )
+    return SearchedRepository(name, describe(error))
+
+
 @router.get("/backups")
 @needs("ListTransfers")
 async def list_backups(
@@ -276,7 +284,7 @@ async def list_backups(
         request = GetVolumeRequest(volume_id=volume_id)
         whose = volume_info(await cluster.client.call("GetVolume", request))
     state = await cluster.current_state()
-    urls = [url] if url else await repositories.urls_of(state, volume, volume_id)
+    urls, barred = ([url], []) if url else await repositories.urls_of(state, volume, volume_id)
     start = _Cursor.decode(cursor, urls) if cursor else _Cursor()
     errors: dict[str, Error] = {}
     names = await names_by_chain(state, search)
@@ -310,6 +318,7 @@ async def list_backups(
     described = await off_loop(lambda: list(in_order(lambda read: read(), reads)))
     backups = [replace(each, renamed_to=renamed_to(state, each.name, of)) for each, of in described]
     searched = [SearchedRepository(each, errors.get(each)) for each in urls]
+    searched += map(_barred, barred)
     if more is None:
         return BackupPage(backups, searched, None, next=None)
     where, last = page[-1]

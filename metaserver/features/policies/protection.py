@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import heapq
 from collections import Counter
-from collections.abc import AsyncIterator, Container, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Container, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from curve_py.base import clock
@@ -16,6 +16,7 @@ from curve_py.base.types import CLAIM_LABEL
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import policy_pb2 as pb
 from curve_py.records.policies import PROTECTION_STATES as STATES
+from curve_py.rules.selection import Selection, is_selector
 from metaserver.domain.snapshot_index import By, common_ids
 from metaserver.domain.state import MetaState
 from metaserver.features.mirrors.sightings import Sightings, Verdict
@@ -48,11 +49,11 @@ class Protection:
         after, limit = divmod(request.after, len(STATES))[::-1], request.limit or PAGE_MAX
         counts: Counter[str] = Counter(dict.fromkeys(STATES, 0))
         later = []
-        ids, search = list(self._admitted(request)), request.search.lower()
+        ids, matches = list(self._admitted(request)), _matcher(request.search)
         suspects = set(await find_suspects(self._state, self._workers) if ids[1:] else ids)
         async for volume_id in in_slices(ids):
             volume = self._state.find_volume("", volume_id)
-            if volume and (not search or search in f"{volume.name}\n{_claim(volume)}".lower()):
+            if volume and matches(volume):
                 verdict, reason = self._judge(volume, is_suspect=volume_id in suspects)
                 counts[verdict] += 1
                 place = STATES.index(verdict), volume_id % _ID_END
@@ -156,6 +157,15 @@ class Protection:
             mirror=volume.mirror.name if volume.mirror else "",
             is_standby=volume.is_standby,
         )
+
+
+def _matcher(search: str) -> Callable[[Volume], bool]:
+    """Raises InvalidError for a bad selector."""
+    if is_selector(search):
+        wanted = Selection(None, [search])
+        return lambda volume: wanted.admits_labels(dict(volume.labels))
+    part = search.lower()
+    return lambda volume: not part or part in f"{volume.name}\n{_claim(volume)}".lower()
 
 
 def _claim(volume: Volume) -> str:

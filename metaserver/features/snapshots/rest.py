@@ -5,6 +5,8 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from operator import itemgetter
+from typing import Literal
 
 from pydantic import Field
 
@@ -67,6 +69,31 @@ async def _search(
     return page
 
 
+def _rank(state: MetaState, snapshot: Volume, sort: str) -> int | str:
+    if sort == "name":
+        return shapes.name_rank(snapshot.name)
+    if sort == "pool":
+        return shapes.name_rank(state.pools[snapshot.pool_id].name)
+    if sort == "taken":
+        return snapshot.created_at_ms
+    return snapshot.size_bytes if sort == "size" else snapshot.volume_id
+
+
+async def _sorted_ids(
+    state: MetaState,
+    ids: Sequence[int],
+    admits: Callable[[Volume], bool],
+    sort: str,
+    descending: bool,
+) -> list[int]:
+    ranked = []
+    async for snapshot_id in in_slices(ids):
+        if (each := state.volumes.get(snapshot_id)) and admits(each):
+            ranked.append((_rank(state, each, sort), snapshot_id))
+    ranked.sort(key=itemgetter(0), reverse=descending)
+    return [snapshot_id for _, snapshot_id in ranked]
+
+
 @router.get("")
 @needs("ListSnapshots")
 async def list_snapshots(
@@ -77,14 +104,17 @@ async def list_snapshots(
     group: Filter = "",
     pool: shapes.OfPool = "",
     label: shapes.WithLabels = (),
+    sort: Literal["id", "name", "pool", "size", "taken"] = "id",
+    descending: bool = False,
     after: After = 0,
     limit: Limit = PAGE_DEFAULT,
 ) -> SnapshotPage:
-    """The snapshots of one volume, of deleted ones or of all, in order of id."""
+    """The snapshots of one volume, of deleted ones or of all. `sort` pages as for volumes."""
     wanted = await cluster.run(selection(pool, label))
     request = operations.list_request(volume, group)
     request.volume_id, request.after_id, request.limit = volume_id, after, limit
-    is_search = volume_deleted or pool or label
+    is_sorted = sort != "id" or descending
+    is_search = volume_deleted or pool or label or is_sorted
     if volume or volume_id or not is_search:  # the leader refuses a volume outside the key's pool
         page = await cluster.client.call("ListSnapshots", request)
     if is_search:
@@ -95,6 +125,13 @@ async def list_snapshots(
                 return False
             return wanted.admits_labels(dict(snapshot.labels))
 
+        if is_sorted:
+            ids = matching_ids(state, request, pool)
+            ids = await _sorted_ids(state, ids, admits, sort, descending)
+            shown, following = shapes.page_of(ids, after, limit)
+            found = filter(None, map(state.volumes.get, shown))
+            infos = (snapshot_info(snapshot_message(state, each, None)) for each in found)
+            return SnapshotPage([shapes.extended(Snapshot, each) for each in infos], next=following)
         page = await _search(state, request, pool, admits)
     snapshots = [shapes.extended(Snapshot, snapshot_info(each)) for each in page.snapshots]
     return SnapshotPage(snapshots, next=snapshots[-1].snapshot_id if page.more else None)

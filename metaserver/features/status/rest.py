@@ -12,9 +12,11 @@ from pydantic import Field
 from curve_py.base.types import ACTIVITY_VOLUMES_MAX
 from curve_py.client.status import activity, health
 from curve_py.client.volumes import conditions
+from curve_py.proto.meta_pb2 import CHUNKSERVER_STATE_UP
 from curve_py.records.by_name import record_from
 from curve_py.records.status import ClusterStatus, cluster_status
 from curve_py.rules.health.findings import HealthReport
+from curve_py.rules.space import free_bytes
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
@@ -44,6 +46,7 @@ class PoolCondition:
 class Status(ClusterStatus):
     chunkservers: tuple[Chunkserver, ...]
     provisioned_bytes: int  # what all replicas would take if every volume were full
+    free_bytes: int  # what the disks that are up still take, without their reserves
     pool_conditions: Sequence[PoolCondition]
 
 
@@ -61,11 +64,14 @@ async def get_status(cluster: Cluster) -> Status:
     pools = visible_pools(state)
     provisioned_bytes = sum(state.provisioned_bytes[p.pool_id] * p.replica_count for p in pools)
     servers = tuple(extended(Chunkserver, each) for each in status.chunkservers)
+    up = (each for each in message.chunkservers if each.state == CHUNKSERVER_STATE_UP)
+    room_bytes = sum(free_bytes(each.usage) for each in up)
     return extended(
         Status,
         status,
         chunkservers=servers,
         provisioned_bytes=provisioned_bytes,
+        free_bytes=min(room_bytes, status.capacity_bytes - status.used_bytes),
         pool_conditions=[record_from(PoolCondition, each) for each in message.pool_conditions],
     )
 

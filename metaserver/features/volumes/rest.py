@@ -17,6 +17,7 @@ from curve_py.client.pools.operations import selection
 from curve_py.client.pools.space import pool_space
 from curve_py.client.volumes import conditions, operations, publishing
 from curve_py.records.volumes import VolumeInfo, VolumeUsage, volume_info
+from curve_py.rules.selection import is_selector
 from metaserver.api.convert import volume_message
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
@@ -31,7 +32,7 @@ from metaserver.service.acting_key import own_pool, visible_pools
 from metaserver.service.passes import in_slices
 
 router = api_router("/volumes", tag="volumes")
-_DRIVERS = ("kubernetes.", "csi.")  # prefixes of labels
+_DRIVERS = (CLAIM_LABEL, "csi.")  # prefixes of labels
 
 
 Health = Literal[
@@ -173,11 +174,11 @@ def _rank(state: MetaState, volume: records.Volume, sort: str, used: Counter[int
     if sort == "used":
         return used[volume.volume_id]
     if sort == "claim":
-        return _claim(dict(volume.labels))
+        return shapes.name_rank(_claim(dict(volume.labels)))
     if sort == "pool":
-        return state.pools[volume.pool_id].name
+        return shapes.name_rank(state.pools[volume.pool_id].name)
     if sort == "name":
-        return volume.name.casefold()
+        return shapes.name_rank(volume.name)
     return volume.size_bytes if sort == "size" else volume.volume_id
 
 
@@ -187,6 +188,7 @@ async def list_volumes(
     cluster: Cluster,
     search: Filter = "",
     with_labels: bool = False,
+    with_selector: bool = False,
     volume_id: OfVolume = 0,
     pool: shapes.OfPool = "",
     label: shapes.WithLabels = (),
@@ -197,9 +199,11 @@ async def list_volumes(
     limit: Limit = PAGE_DEFAULT,
 ) -> VolumePage:
     """Each word of `search` is a part of the name, the claim or a node, in any letter case;
-    `with_labels`, also of a KEY=VALUE. Only in the default order do the later pages stay in place
-    when a volume is deleted.
+    `with_labels`, also of a KEY=VALUE. `with_selector`, a search with one of `=!,(` counts as a
+    `label`. Only in the default order do the later pages stay in place when a volume is deleted.
     """
+    if with_selector and is_selector(search):
+        label, search = (*label, search), ""
     wanted = await cluster.run(selection(pool, label))
     state = await cluster.current_state()
     ids = state.plain_ids_in(own_pool() or pool)

@@ -1,9 +1,11 @@
 // The view Backups: the named repositories, and the backups in all known repositories or in one.
 
 import { Action } from "../actions.js";
+import * as api from "../api.js";
 import { html, useState } from "../libraries.js";
+import { usePoll } from "../poll.js";
 import { Repositories } from "../repositories/list.js";
-import { listLink } from "../route.js";
+import { listLink, useWithoutGone } from "../route.js";
 import { Search } from "../widgets/search.js";
 import * as forms from "./forms.js";
 import { Backups } from "./list.js";
@@ -20,6 +22,9 @@ export function BackupsView({ pools, query }) {
   // A link can name a repository, but only the form makes the metaserver open a new URL.
   const named = /^\w[\w.-]*$/.test(url) ? { url } : undefined;
   const repository = opened?.url === url ? opened : named;
+  const lookUp = async () =>
+    named && !(await api.repositories()).some(({ name }) => name === url) && url;
+  useWithoutGone(usePoll(lookUp, [url]).data === url, listLink("backups", { search }));
   return html`
     <header>
       <h1>${repository ? html`<a href="#/backups">Backups</a> / ${url}` : "Backups"}</h1>

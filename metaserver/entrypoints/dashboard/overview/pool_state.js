@@ -14,10 +14,18 @@ const TROUBLES = [
   ["copysets_degraded", "warn", "degraded", "are degraded"],
 ];
 
-/** @type {(pool: Answer, status: Answer) => {tone: string, state: string, why: string}} */
-function judge({ pool_id, state, copyset_count, placement_warning }, status) {
+/** @type {(pool: Answer, health?: Answer) => Answer | undefined} The finding that it is full. */
+export const fullness = ({ name }, health) =>
+  health?.findings.find(({ code, subject }) => code === "pool_full" && subject === name);
+
+/** @type {(pool: Answer, status: Answer, health?: Answer) => {tone: string, state: string, why: string}} */
+function judge(pool, status, health) {
+  const { pool_id, state, copyset_count, placement_warning } = pool;
   const condition = status.pool_conditions.find((each) => each.pool_id === pool_id);
   const trouble = state === "ready" && TROUBLES.find(([field]) => condition?.[field]);
+  if (fullness(pool, health) && !condition?.copysets_without_leader) {
+    return { tone: "error", state: "full", why: "Writes that need new space fail." };
+  }
   if (!trouble) {
     const tone = state === "ready" && !placement_warning ? "ok" : "warn";
     return { tone, state, why: placement_warning };
@@ -27,9 +35,9 @@ function judge({ pool_id, state, copyset_count, placement_warning }, status) {
   return { tone, state: word, why: `${why} ${placement_warning}`.trim() };
 }
 
-/** @type {(status: Answer) => import("../widgets/layout.js").Column} */
-export const poolStateColumn = (status) => ({
+/** @type {(status: Answer, health?: Answer) => import("../widgets/layout.js").Column} */
+export const poolStateColumn = (status, health) => ({
   title: "State",
-  value: (pool) => judge(pool, status).state,
-  cell: (pool) => html`<${State} ...${judge(pool, status)} />`,
+  value: (pool) => judge(pool, status, health).state,
+  cell: (pool) => html`<${State} ...${judge(pool, status, health)} />`,
 });

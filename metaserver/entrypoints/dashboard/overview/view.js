@@ -28,7 +28,7 @@ export function Overview({ status, health, isCurrent, activity, samples }) {
     <h1>Overview</h1>
     <div class="columns">
       <${Health} status=${status} report=${health} isCurrent=${isCurrent} />
-      <${Capacity} status=${status} />
+      <${Capacity} pools=${pools} status=${status} health=${health} />
     </div>
     <${IoPlots} samples=${samples} />
     <div class="columns">
@@ -36,6 +36,6 @@ export function Overview({ status, health, isCurrent, activity, samples }) {
         <${Table} columns=${BUSIEST_COLUMNS} rows=${activity?.volumes} id="volume_id"
             empty="No volume has any I/O at present." />
       <//>
-      <${Pools} pools=${pools} status=${status} />
+      <${Pools} pools=${pools} status=${status} health=${health} />
     </div>`;
 }

@@ -4,7 +4,7 @@ import * as api from "../api.js";
 import { size } from "../format.js";
 import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
-import { listLink, volumeLink } from "../route.js";
+import { listLink, useWithoutGone, volumeLink } from "../route.js";
 import { usedText } from "../volumes/state.js";
 import { Card, Table } from "../widgets/layout.js";
 import { useCursors } from "../widgets/pager.js";
@@ -52,7 +52,8 @@ function Totals({ space }) {
 export function PoolSpace({ name }) {
   const { cursor, buttons } = useCursors("parts", [name], 0);
   const load = async () => ({ ...(await api.poolSpace(name, cursor)), cursor });
-  const { data } = usePoll(load, [cursor], { intervalMs: INTERVAL_MS });
+  const { data, error } = usePoll(load, [cursor], { intervalMs: INTERVAL_MS });
+  useWithoutGone(error?.status === 404, "#/pools");
   const rows = data?.parts.map((part, rank) => ({ ...part, rank }));
   const pages = html`
     <nav class="row" aria-label="Pages of parts">${buttons(data?.cursor === cursor && data.next)}</nav>`;

@@ -105,15 +105,15 @@ function fillColumn(chunkservers) {
   };
 }
 
-const columnsWith = (status) => [
+const columnsWith = (status, health) => [
   {
     ...nameColumn("Name", "name"),
     cell: ({ name }) => html`<a href=${listLink("pools", { name })}>${name}</a>`,
   },
-  poolStateColumn(status),
+  poolStateColumn(status, health),
   countColumn("Replicas", "replica_count"),
   countColumn("Volumes", "volume_count"),
-  ...poolSpaceColumns,
+  ...poolSpaceColumns(health),
   fillColumn(status.chunkservers),
   sizeColumn("Provisioned", "provisioned_bytes"),
   { ...sizeColumn("Quota", "quota_bytes"), cell: (pool) => limitsOf(pool).quota },
@@ -127,11 +127,11 @@ const columnsWith = (status) => [
 ];
 
 /** @param {import("../app.js").ViewProps} props */
-export function Pools({ status, query }) {
+export function Pools({ status, health, query }) {
   const name = query.get("name");
   if (name) return html`<${PoolSpace} key=${name} name=${name} />`;
   return html`
-    <${Listing} title="Pools" load=${api.pools} columns=${columnsWith(status)}
+    <${Listing} title="Pools" load=${api.pools} columns=${columnsWith(status, health)}
         id="pool_id" empty="There is no pool yet.">
       <${Action} primary form=${create()}>Create pool<//>
     <//>`;

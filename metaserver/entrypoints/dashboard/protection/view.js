@@ -4,7 +4,7 @@
 import * as api from "../api.js";
 import { count, duration, moment } from "../format.js";
 import { html } from "../libraries.js";
-import { listLink, replaceLink, volumeLink } from "../route.js";
+import { listLink, replaceLink, useWithoutGone, volumeLink } from "../route.js";
 import { useSelection } from "../volumes/selection.js";
 import { State } from "../widgets/indicators.js";
 import { Card, Table } from "../widgets/layout.js";
@@ -68,7 +68,12 @@ export function Protection({ query }) {
     const sum = Object.values(page.counts).reduce((first, second) => first + second, 0);
     return { ...page, total: state ? (page.counts[state] ?? 0) : sum };
   }
-  const { page, error, pager } = usePages(load, [search, state, policy], SLOWLY);
+  const { page, error, pager, problem, isFilterGone } = usePages(
+    load,
+    [search, state, policy],
+    SLOWLY,
+  );
+  useWithoutGone(isFilterGone, linkWith({ policy: "" }));
   const selection = useSelection(page?.volumes);
   const toggle = (text, isOn, change) => html`
     <button class="small" aria-pressed=${isOn} onClick=${() => replaceLink(linkWith(change))}>${text}</button>`;
@@ -76,19 +81,19 @@ export function Protection({ query }) {
     toggle(`${count(page.counts[each] ?? 0)} ${wordsOf(each)}`, each === state, {
       state: each === state ? "" : each,
     });
+  const table = html`
+    <${Table} columns=${[...selection.columns, ...columnsAt(page?.now_ms)]} rows=${page?.volumes} id="volume_id"
+        empty=${search || state || policy ? "No volume matches." : "There are no volumes here."} />`;
   return html`
     <header><h1>Protection</h1></header>
     <${Policies} />
     <${Card} title="Volumes" aside=${pager}>
       <div class="row">
-        <${Search} search=${search} linkOf=${(search) => linkWith({ search })} label="Search volumes" hint="Search by name or claim" />
+        <${Search} search=${search} linkOf=${(search) => linkWith({ search })} label="Search volumes" hint="Name, claim, or KEY=VALUE" />
         ${page && Object.keys(TONES).map(stateToggle)}
         ${policy && toggle(`Policy ${policy} ×`, true, { policy: "" })}
       </div>
-      <div class=${error ? "stale" : ""}>
-        <${Table} columns=${[...selection.columns, ...columnsAt(page?.now_ms)]} rows=${page?.volumes} id="volume_id"
-            empty=${search || state || policy ? "No volume matches." : "There are no volumes here."} />
-      </div>
+      <div class=${error ? "stale" : ""}>${problem ?? table}</div>
       ${selection.bar}
     <//>`;
 }

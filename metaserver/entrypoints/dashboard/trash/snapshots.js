@@ -4,6 +4,7 @@ import { Action } from "../actions.js";
 import * as api from "../api.js";
 import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
+import { useKept } from "../route.js";
 import * as forms from "../volumes/forms.js";
 import {
   actionColumn,
@@ -18,11 +19,11 @@ import { useCursors } from "../widgets/pager.js";
 
 const INTERVAL_MS = 10_000; // The metaserver looks at every snapshot.
 const COLUMNS = [
-  nameColumn("Snapshot", "name"),
+  { ...nameColumn("Snapshot", "name"), sort: "name" },
   { title: "Volume id", kind: "number", cell: ({ volume_id }) => volume_id },
-  textColumn("Pool", "pool"),
-  sizeColumn("Size", "size_bytes"),
-  dateColumn("Taken", "created_at_ms"),
+  { ...textColumn("Pool", "pool"), sort: "pool" },
+  { ...sizeColumn("Size", "size_bytes"), sort: "size" },
+  { ...dateColumn("Taken", "created_at_ms"), sort: "taken" },
   actionColumn((snapshot) => {
     const target = { name: snapshot.name, id: snapshot.snapshot_id };
     return html`
@@ -32,14 +33,15 @@ const COLUMNS = [
 ];
 
 export function LeftSnapshots() {
-  const { cursor, buttons } = useCursors("snapshots", [], 0);
-  const load = async () => ({ ...(await api.snapshotsOfDeleted(cursor)), cursor });
-  const { data } = usePoll(load, [cursor], { intervalMs: INTERVAL_MS });
+  const [order, setOrder] = useKept("order of snapshots");
+  const { question, cursor, buttons } = useCursors("snapshots", [order], 0);
+  const load = async () => ({ ...(await api.snapshotsOfDeleted(cursor, order)), question, cursor });
+  const { data } = usePoll(load, [question, cursor], { intervalMs: INTERVAL_MS });
   const pages = html`
-    <nav class="row" aria-label="Pages of snapshots">${buttons(data?.cursor === cursor && data.next)}</nav>`;
+    <nav class="row" aria-label="Pages of snapshots">${buttons(data?.question === question && data.cursor === cursor && data.next)}</nav>`;
   return html`
     <${Card} title="Snapshots of deleted volumes" aside=${(cursor > 0 || data?.next) && pages}>
-      <${Table} columns=${COLUMNS} rows=${data?.snapshots} id="snapshot_id"
+      <${Table} columns=${COLUMNS} rows=${data?.snapshots} id="snapshot_id" sorting=${[order, setOrder]}
           empty="No ${cursor ? "further " : ""}snapshot keeps the data of a deleted volume." />
     <//>`;
 }

@@ -4,7 +4,7 @@ import { Action } from "../actions.js";
 import * as api from "../api.js";
 import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
-import { listLink, replaceLink, useKept, volumeLink } from "../route.js";
+import { listLink, replaceLink, useKept, useWithoutGone, volumeLink } from "../route.js";
 import { ioColumns } from "../widgets/io.js";
 import { countColumn, nameColumn, sizeColumn, Table, textColumn } from "../widgets/layout.js";
 import { usePages } from "../widgets/pager.js";
@@ -18,7 +18,7 @@ const FILTERED_INTERVAL_MS = 10_000; // A health filter, and the order by use, l
 /** @param {api.Answer} volume The driver's labels are left to the volume's page. */
 const labelsOf = ({ labels }) =>
   Object.entries(labels)
-    .filter(([key]) => !/^(kubernetes|csi)\./.test(key))
+    .filter(([key]) => !/^(kubernetes\.claim|csi\.)/.test(key))
     .sort()
     .map((label) => html`<code>${label.join("=")}</code> ${" "}`);
 
@@ -49,7 +49,7 @@ export function VolumeList({ search, health, pool, pools }) {
     ...(await api.volumes(filters, after, order)),
     empty: emptyText(search, health, pool),
   });
-  const { page, pager } = usePages(
+  const { page, pager, problem, isFilterGone } = usePages(
     load,
     [search, health, pool, order],
     health || order.sort === "used" ? { intervalMs: FILTERED_INTERVAL_MS } : {},
@@ -64,8 +64,12 @@ export function VolumeList({ search, health, pool, pools }) {
     ...ioColumns((volume) => rates?.get(volume.volume_id)),
   ];
   const linkWith = (change) => listLink("volumes", { ...filters, ...change });
+  useWithoutGone(isFilterGone, linkWith({ pool: "" }));
   const filter = (name) => (event) => replaceLink(linkWith({ [name]: event.target.value }));
   const poolNames = [...new Set([...(pools ?? []), pool])].filter(Boolean);
+  const table = html`
+    <${Table} columns=${columns} rows=${page?.volumes} id="volume_id" empty=${page?.empty}
+        sorting=${[order, setOrder]} />`;
   return html`
     <header>
       <h1>Volumes</h1>
@@ -78,7 +82,7 @@ export function VolumeList({ search, health, pool, pools }) {
       <header>
         <div class="row">
           <${Search} search=${search} linkOf=${(search) => linkWith({ search })}
-              label="Search volumes" hint="Search by name, claim, node or label" />
+              label="Search volumes" hint="Name, claim, node, or KEY=VALUE" />
           <select aria-label="Health" value=${health} onChange=${filter("health")}>
             <option value="">Any health</option>
             ${["not healthy", ...HEALTH_WORDS].map((word) => html`<option>${word}</option>`)}
@@ -90,8 +94,7 @@ export function VolumeList({ search, health, pool, pools }) {
         </div>
         ${pager}
       </header>
-      <${Table} columns=${columns} rows=${page?.volumes} id="volume_id" empty=${page?.empty}
-          sorting=${[order, setOrder]} />
+      ${problem ?? table}
       ${selection.bar}
     </div>`;
 }

@@ -49,7 +49,7 @@ export const actionColumn = (buttons) => ({
  * @param {object[]} [props.rows] Undefined until the first answer.
  * @param {string} props.id Identifies a row, so that the focus stays in it when rows move.
  * @param {unknown} props.empty Shown in place of a table without rows.
- * @param {[Order, (order: Order) => void]} [props.sorting] For rows that the metaserver sorts.
+ * @param {[Order, (order: Order) => void]} [props.sorting] For a list with pages, which is sorted as a whole.
  */
 export function Table({ columns, rows, id, empty, sorting }) {
   const own = useKept(`order by ${id}`);
@@ -66,9 +66,7 @@ export function Table({ columns, rows, id, empty, sorting }) {
         <button aria-label="Sort by ${title}" onClick=${choose}>${title}</button>
       </th>`;
   }
-  const value = !sorting && columns.find(({ title }) => title === order.title)?.value;
-  const sign = order.descending ? -1 : 1;
-  const shown = value ? rows.toSorted((a, b) => sign * compare(value(a), value(b))) : rows;
+  const shown = sorting ? rows : sorted(rows, columns, order);
   const cells = (row) => columns.map(({ cell, kind }) => html`<td class=${kind}>${cell(row)}</td>`);
   return html`
     <div class="table">
@@ -77,6 +75,13 @@ export function Table({ columns, rows, id, empty, sorting }) {
         <tbody>${shown.map((row) => html`<tr key=${row[id]}>${cells(row)}</tr>`)}</tbody>
       </table>
     </div>`;
+}
+
+/** @type {(rows: object[], columns: Column[], order: Order) => object[]} */
+export function sorted(rows, columns, order) {
+  const value = columns.find(({ title }) => title === order.title)?.value;
+  const sign = order.descending ? -1 : 1;
+  return value ? rows.toSorted((a, b) => sign * compare(value(a), value(b))) : rows;
 }
 
 /** @type {(first: string | number, second: string | number) => number} */

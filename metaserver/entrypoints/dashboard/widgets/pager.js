@@ -5,6 +5,7 @@ import { count, counted } from "../format.js";
 import { html, useLayoutEffect } from "../libraries.js";
 import { usePoll } from "../poll.js";
 import { useKept } from "../route.js";
+import { Problem } from "./indicators.js";
 
 /**
  * Remembers which page is shown. `cursors` has the API's cursor of each page up to that one.
@@ -33,13 +34,29 @@ export function useCursors(list, inputs, first) {
  */
 export function usePages(load, inputs, options) {
   const { question, cursors, cursor: after, turn: turnFor } = useCursors("volumes", inputs, 0);
-  const loadPage = async () => ({ ...(await load(after)), question, cursors });
-  const { data: page, error } = usePoll(loadPage, [question, after], options);
+  const loadPage = async () => ({ ...(await load(after).catch(refused)), question, cursors });
+  const { data, error } = usePoll(loadPage, [question, after], options);
+  const isCurrent = data?.question === question;
+  // The rows of an earlier search must not pass for the result of one that has failed.
+  const page = data?.refusal || (error && !isCurrent) ? undefined : data;
+  const refusal = isCurrent ? data.refusal : undefined;
   const turn = (cursors) => turnFor(cursors, page.question);
   useLayoutEffect(() => {
     if (page?.cursors.length > 1 && !page.volumes.length) turn(page.cursors.slice(0, -1));
   }, [page]);
-  return { page, error, pager: page && html`<${Pager} ...${page} turn=${turn} />` };
+  return {
+    page,
+    error,
+    isFilterGone: refusal?.status === 404,
+    problem: refusal && html`<${Problem} error=${refusal} />`,
+    pager: page && html`<${Pager} ...${page} turn=${turn} />`,
+  };
+}
+
+/** A bad selector or an unknown filter is the answer to the question, and no failure of the poll. */
+function refused(error) {
+  if (![400, 404].includes(error.status)) throw error;
+  return { refusal: error };
 }
 
 function Pager({ cursors, next, total, turn }) {
