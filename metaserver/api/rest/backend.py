@@ -21,6 +21,7 @@ from curve_py.errors import CurveError, UnavailableError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
 from metaserver.api.gatekeeper import RoleGatekeeper
+from metaserver.api.rest.repeats import repeatable
 from metaserver.domain.state import MetaState
 from metaserver.service.replicator import Replicator
 
@@ -37,7 +38,7 @@ class Backend:
     gatekeeper: RoleGatekeeper
 
     async def run(self, operation: Operation[Result]) -> Result:
-        return await run_async(self.client, operation)
+        return await run_async(self.client, repeatable(operation))
 
     async def leader_status(self) -> pb.ClusterStatus:
         request = pb.GetClusterStatusRequest()

@@ -14,7 +14,7 @@ from typing import Annotated, Any
 
 from fastapi import Depends, Query, Request
 
-from curve_py.client.core.calls import Operation, Result, Rpc, Step, run_async
+from curve_py.client.core.calls import Operation, Result, Rpc, Step
 from curve_py.errors import ConflictError, CurveError
 from curve_py.proto.meta_pb2 import GetVolumeRequest
 from curve_py.service.premises import assumed, assuming, loses_only, premise
@@ -71,7 +71,7 @@ class _BackendById(Backend):
     volume_id: int
 
     async def run(self, operation: Operation[Result]) -> Result:
-        return await run_async(self.client, _by_id(operation, self.volume_id))
+        return await Backend.run(self, _by_id(operation, self.volume_id))
 
 
 async def _backend_by_id(

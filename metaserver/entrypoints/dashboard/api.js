@@ -3,6 +3,7 @@
 // so that the server refuses it if the name has passed to another one. `told` holds what else
 // the dialog has stated, and the server refuses the change if that is no longer true.
 
+import { once } from "./repeats.js";
 import { currentToken, noteRefused } from "./session.js";
 
 /** @typedef {Record<string, any>} Answer A record of the API; /openapi.json lists its fields. */
@@ -41,12 +42,13 @@ export function watchOutages(listener) {
   onOutage = listener;
 }
 
-/** @typedef {{seconds?: number, s3?: {accessKey?: string, secretKey?: string}}} Options */
+/** @typedef {{seconds?: number, key?: string, s3?: {accessKey?: string, secretKey?: string}}} Options */
 
 /** @type {(method: string, path: string, body?: object, options?: Options) => Promise<Answer>} */
-async function send(method, path, body, { seconds = SLOW_SECONDS, s3 } = {}) {
+async function send(method, path, body, { seconds = SLOW_SECONDS, key, s3 } = {}) {
   const token = currentToken();
   const headers = { Authorization: `Bearer ${token}`, "Content-Type": "application/json" };
+  if (key) headers["Idempotency-Key"] = key;
   if (s3?.accessKey || s3?.secretKey) {
     if (!/^[ -~]*$/.test(s3.accessKey + s3.secretKey)) {
       const message = "The S3 credentials have a character that is not ASCII.";
@@ -82,8 +84,14 @@ async function send(method, path, body, { seconds = SLOW_SECONDS, s3 } = {}) {
 }
 
 /** @type {typeof send} */
+function sendOnce(method, path, body, options) {
+  if (method === "GET") return send(method, path, body, options);
+  return once([method, path, body], (key) => send(method, path, body, { ...options, key }));
+}
+
+/** @type {typeof send} */
 const request = (method, path, body, options) =>
-  send(method, path, body, options).catch((error) => {
+  sendOnce(method, path, body, options).catch((error) => {
     if (method === "GET") error.subject = path.split("?")[0].split("/").at(-1);
     if (isOutage(error)) onOutage();
     throw error;
@@ -231,6 +239,7 @@ export function deleteBackup(name, url, s3) {
   const path = `backups/${encodeURIComponent(name)}?${new URLSearchParams({ url })}`;
   return request("DELETE", path, undefined, { s3 });
 }
+export const adoptBackups = (key) => post("backups/adopt", { key });
 export const cancelTask = (id) => post(`tasks/${id}/cancel`);
 export const retryTask = (id, s3) => post(`tasks/${id}/retry`, undefined, s3);
 export const undelete = (id, name) => post(`trash/${id}/restore`, { name });

@@ -12,6 +12,7 @@ from pydantic import Field
 
 from curve_py.client.pools.operations import selection
 from curve_py.client.snapshots import operations
+from curve_py.errors import InvalidError
 from curve_py.proto.snapshot_pb2 import ListSnapshotsRequest, SnapshotList
 from curve_py.records.snapshots import SnapshotInfo, snapshot_info
 from metaserver.api.rest import shapes
@@ -20,6 +21,7 @@ from metaserver.api.rest.identity import ClusterById, OfVolume
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Force, Limit, PathName
+from metaserver.domain.limits import check_name
 from metaserver.domain.state import MetaState
 from metaserver.features.snapshots.rpc import matching_ids, snapshot_message
 from metaserver.features.volumes.records import Volume, facts_of
@@ -140,7 +142,11 @@ async def list_snapshots(
 @router.post("", status_code=201)
 @needs("CreateSnapshots")
 async def create_snapshot(cluster: ClusterById, body: NewSnapshot) -> Snapshot:
-    operations.split_name(body.name)  # `create` would also take a list of names
+    # `create` would take a name with a space or a comma for a list of names.
+    _, _, short_name = body.name.partition("@")
+    if short_name and (complaint := check_name(short_name, "snapshot")):
+        raise InvalidError(complaint, "Choose another name.")
+    operations.split_name(body.name)
     (taken,) = await cluster.run(operations.create([body.name], "", body.labels))
     return shapes.extended(Snapshot, taken)
 

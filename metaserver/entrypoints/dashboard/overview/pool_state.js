@@ -2,7 +2,7 @@
 
 import { count } from "../format.js";
 import { html } from "../libraries.js";
-import { State } from "../widgets/indicators.js";
+import { Remedy, State } from "../widgets/indicators.js";
 
 /** @typedef {import("../api.js").Answer} Answer */
 
@@ -28,16 +28,20 @@ function judge(pool, status, health) {
   }
   if (!trouble) {
     const tone = state === "ready" && !placement_warning ? "ok" : "warn";
-    return { tone, state, why: placement_warning };
+    return { tone, state, why: "" };
   }
   const [field, tone, word, verb] = trouble;
   const why = `${count(condition[field])} of ${count(copyset_count)} copysets ${verb}.`;
-  return { tone, state: word, why: `${why} ${placement_warning}`.trim() };
+  return { tone, state: word, why };
 }
+
+/** @param {Answer} pool The whole warning would stretch the row to many lines. */
+const placement = ({ placement_warning: text }) =>
+  text && html`<details><summary>Replicas not apart</summary><${Remedy} text=${text} /></details>`;
 
 /** @type {(status: Answer, health?: Answer) => import("../widgets/layout.js").Column} */
 export const poolStateColumn = (status, health) => ({
   title: "State",
   value: (pool) => judge(pool, status, health).state,
-  cell: (pool) => html`<${State} ...${judge(pool, status, health)} />`,
+  cell: (pool) => html`<${State} ...${judge(pool, status, health)} />${placement(pool)}`,
 });

@@ -6,7 +6,7 @@ import { counted, date, interval } from "../format.js";
 import { html, useState } from "../libraries.js";
 import { RepositoryField } from "../repositories/field.js";
 import { managedWarning } from "../repositories/list.js";
-import { Field, Optional, Select } from "../widgets/dialog.js";
+import { Choice, Field, Optional, Select } from "../widgets/dialog.js";
 
 /** @typedef {import("../widgets/dialog.js").Form} Form */
 
@@ -162,17 +162,36 @@ export const pause = ({ name, revision, volume_count }) => ({
   },
 });
 
-/** @type {(policy: api.Answer) => Form} */
-export const resume = ({ name, revision }) => ({
-  needs: "resume_policy",
-  title: `Resume the policy ${name}`,
-  explanation: "If it has missed runs, it runs once now.",
-  verb: "Resume",
-  async submit() {
-    await api.resumePolicy({ name, revision });
-    return `Resumed the policy ${name}.`;
-  },
-});
+/** @type {(policy: api.Answer, mayAdopt: boolean) => api.ApiError} */
+function needsAdoption({ name, owner, backup }, mayAdopt) {
+  const message = `The policy ${name} stays paused, because its key ${owner} was revoked.`;
+  if (!mayAdopt)
+    return new api.ApiError(0, { message, remedy: "An admin can adopt it with this form." });
+  const chosen = backup ? `, such as ${backup.url}` : "";
+  const remedy = `Your key can take over. Do that only if you trust the repositories that ${owner} has chosen${chosen}.`;
+  const question = new api.ApiError(0, { message, remedy });
+  question.details = html`
+    <${Choice} key=${owner} name="adopt" value=${owner} label="Adopt all policies and backups of the key ${owner}" />`;
+  return question;
+}
+
+/** @type {(policy: api.Answer, mayAdopt: boolean) => Form} */
+export function resume(shown, mayAdopt) {
+  let policy = shown; // The first attempt may raise its revision.
+  return {
+    needs: "resume_policy",
+    title: `Resume the policy ${shown.name}`,
+    explanation: "If it has missed runs, it runs once now.",
+    verb: "Resume",
+    async submit({ adopt }) {
+      policy = await api.resumePolicy(policy);
+      if (!policy.paused) return `Resumed the policy ${policy.name}.`;
+      if (adopt !== policy.owner) throw needsAdoption(policy, mayAdopt);
+      await api.adoptBackups(adopt);
+      return `Adopted and resumed the policy ${policy.name}.`;
+    },
+  };
+}
 
 /** @type {(policy: api.Answer) => Form} */
 export const remove = ({ name, revision, volume_count, managed_by }) => ({

@@ -1,6 +1,6 @@
 // The policies: what each selects, when it runs, what it keeps, and what goes wrong.
 
-import { Action } from "../actions.js";
+import { Action, useActions } from "../actions.js";
 import * as api from "../api.js";
 import { counted, date, interval } from "../format.js";
 import { html } from "../libraries.js";
@@ -55,17 +55,18 @@ function state({ troubles, ran_at_ms }) {
   });
 }
 
-const COLUMNS = [
+/** @param {boolean} mayAdopt */
+const columnsFor = (mayAdopt) => [
   nameColumn("Name", "name"),
   { title: "Selects", kind: "name", cell: selects },
-  { title: "Runs", cell: runs },
+  { title: "Runs", kind: "name", cell: runs },
   { title: "Keeps", kind: "name", cell: keeps },
   { title: "State", kind: "name", cell: state },
   actionColumn(
     (each) => html`
       ${
-        each.paused_by_user
-          ? html`<${Action} of=${each.name} form=${forms.resume(each)}>Resume<//>`
+        each.paused
+          ? html`<${Action} of=${each.name} form=${forms.resume(each, mayAdopt)}>Resume<//>`
           : html`
             <${Action} of=${each.name} form=${forms.run(each)}>Run now<//>
             <${Action} of=${each.name} form=${forms.pause(each)}>Pause<//>`
@@ -77,9 +78,10 @@ const COLUMNS = [
 
 export function Policies() {
   const { data } = usePoll(api.policies, [], SLOWLY);
+  const columns = columnsFor(useActions().session.allowed.includes("adopt_backups"));
   return html`
     <${Card} title="Policies" aside=${html`<${Action} primary form=${forms.policy()}>Create policy<//>`}>
-      <${Table} columns=${COLUMNS} rows=${data} id="name"
+      <${Table} columns=${columns} rows=${data} id="name"
           empty="There is no policy. A policy takes recurring snapshots and backups of many volumes." />
     <//>`;
 }

@@ -24,6 +24,12 @@ const retry = ({ task_id, name, url }) => ({
   },
 });
 
+/** @param {api.Answer} task The `url` of a move is "pool NAME". */
+export const cancelledText = ({ task_id, kind, name, url }) =>
+  kind === "move"
+    ? `Cancelled the move of ${name} to ${url}.`
+    : `Cancelled task ${task_id}, the ${kind === "flatten" ? "flattening" : "backup"} of ${name || "the metadata"}.`;
+
 /** @type {(task: api.Answer) => Form} */
 const cancel = ({ task_id, kind, name, url }) => ({
   needs: "cancel_task",
@@ -34,9 +40,10 @@ const cancel = ({ task_id, kind, name, url }) => ({
       flatten: `${name} stays a clone of ${url} with all its data. What was copied keeps its space.`,
     }[String(kind)] ?? "What it has stored stays as an incomplete backup, which can be resumed.",
   verb: "Cancel the task",
+  dismissal: "Keep the task",
   async submit() {
     await api.cancelTask(task_id);
-    return `Cancelled task ${task_id}.`;
+    return cancelledText({ task_id, kind, name, url });
   },
 });
 

@@ -7,7 +7,8 @@ import { html, useState } from "../libraries.js";
 import { ONCE, usePoll } from "../poll.js";
 import { RepositoryField, usualRepository } from "../repositories/field.js";
 import { Choice, Field, Optional, Told } from "../widgets/dialog.js";
-import { Remedy } from "../widgets/indicators.js";
+import { Remedy, withCode } from "../widgets/indicators.js";
+import { inFormWords } from "../widgets/refusals.js";
 
 /**
  * @callback BulkForm
@@ -45,8 +46,8 @@ function forEach(volumes, onDone, past, act) {
       remedy: "The others stay selected. Send the form again to retry only them.",
     });
     const item = (volume) => {
-      const { message = "Not tried.", remedy = "" } = errors.get(volume) ?? {};
-      return html`<li><strong>${volume.name}</strong>: ${message}<${Remedy} text=${remedy} /></li>`;
+      const { message, remedy } = inFormWords(errors.get(volume) ?? { message: "Not tried." });
+      return html`<li><strong>${volume.name}</strong>: ${withCode(message)}<${Remedy} text=${remedy} /></li>`;
     };
     failure.details = html`<ul class="scrolling">${[...left].map(item)}</ul>`;
     throw failure;

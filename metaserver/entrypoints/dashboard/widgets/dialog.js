@@ -2,7 +2,9 @@
 // gives the focus back. A refusal appears in the form, which keeps the user's input.
 
 import { html, useLayoutEffect, useRef, useState } from "../libraries.js";
+import { forgetUnsettled } from "../repeats.js";
 import { Problem } from "./indicators.js";
+import { inFormWords } from "./refusals.js";
 
 /**
  * @typedef {object} Form
@@ -11,6 +13,7 @@ import { Problem } from "./indicators.js";
  * @property {unknown} explanation
  * @property {unknown} fields
  * @property {string} verb The text of the button.
+ * @property {string} [dismissal] The text of the other button, where "Cancel" would be ambiguous.
  * @property {string} [confirmation] For a destructive request: what the user must type first.
  * @property {boolean} [isLasting] Its result stays on the screen until the user dismisses it.
  * @property {(values: Record<string, string>) => Promise<string>} submit Says what it has done.
@@ -22,8 +25,11 @@ export function FormDialog({ form, onDone, onClose }) {
   const [{ isBusy, error }, setRequest] = useState({});
   const [typed, setTyped] = useState("");
   useLayoutEffect(() => dialog.current.showModal(), []);
+  useLayoutEffect(() => forgetUnsettled, []);
   useLayoutEffect(() => {
-    if (error) dialog.current.querySelector("footer").scrollIntoView({ block: "nearest" });
+    if (!error) return;
+    dialog.current.querySelector(":is(input:not([type=hidden]), select, button):enabled").focus();
+    dialog.current.querySelector("footer").scrollIntoView({ block: "nearest" });
   }, [error]);
   const close = () => dialog.current?.close();
   // Back closes it as Escape does: not during its request, whose refusal the user must see.
@@ -41,12 +47,11 @@ export function FormDialog({ form, onDone, onClose }) {
       close();
       onDone(message);
     } catch (error) {
-      setRequest({ error });
-      dialog.current?.querySelector("input:not([type=hidden])")?.focus();
+      setRequest({ error: { ...inFormWords(error), details: error.details } });
     }
   }
 
-  const { confirmation = "" } = form;
+  const { confirmation = "", dismissal = "Cancel" } = form;
   const confirm = html`
     <${Field} label="Type “${confirmation}” to confirm" onInput=${(e) => setTyped(e.target.value)} />`;
   return html`
@@ -59,7 +64,7 @@ export function FormDialog({ form, onDone, onClose }) {
         ${confirmation && confirm}
         <${Problem} error=${error}>${error?.details}<//>
         <footer class="row">
-          <button type="button" disabled=${isBusy} onClick=${close}>${error?.details ? "Close" : "Cancel"}</button>
+          <button type="button" disabled=${isBusy} onClick=${close}>${error?.details ? "Close" : dismissal}</button>
           <button class=${confirmation ? "danger" : "primary"}
               disabled=${isBusy || typed !== confirmation}>${isBusy ? "Working…" : form.verb}</button>
         </footer>

@@ -16,11 +16,14 @@ export function Fill({ used, capacity }) {
   return html`<progress class=${tone} aria-label="Space used" value=${used} max=${capacity || 1} />`;
 }
 
+/** @param {string} text The parts in backticks become code. */
+export const withCode = (text) =>
+  text.split(/(?<![\w'])`([^`]+)`/).map((part, at) => (at % 2 ? html`<code>${part}</code>` : part));
+
 /** @param {{text: string}} props The cluster puts commands in backticks or after a last colon. */
 export function Remedy({ text }) {
-  const parts = text.replace(/: (curve (?:(?![.;,] )[^`])*[^`.])$/, ": `$1`").split("`");
-  return html`
-    <p class="remedy">${parts.map((part, at) => (at % 2 ? html`<code>${part}</code>` : part))}</p>`;
+  const marked = text.replace(/: (curve (?:(?![.;,] )[^`])*[^`.])$/, ": `$1`");
+  return html`<p class="remedy">${withCode(marked)}</p>`;
 }
 
 /** @param {{error?: import("../api.js").ApiError, children?: unknown}} props */
@@ -28,7 +31,7 @@ export function Problem({ error, children }) {
   if (!error) return null;
   return html`
     <div class="problem error" role="alert">
-      <strong>${error.message}</strong>
+      <strong>${withCode(error.message)}</strong>
       <${Remedy} text=${error.remedy ?? ""} />
       ${children}
     </div>`;

@@ -67,7 +67,11 @@ export function Table({ columns, rows, id, empty, sorting }) {
       </th>`;
   }
   const shown = sorting ? rows : sorted(rows, columns, order);
-  const cells = (row) => columns.map(({ cell, kind }) => html`<td class=${kind}>${cell(row)}</td>`);
+  const cells = (row) =>
+    columns.map(({ title, cell, kind }) => {
+      const label = typeof title === "string" && title ? title : null; // for a narrow window
+      return html`<td class=${kind} data-label=${label}>${cell(row)}</td>`;
+    });
   return html`
     <div class="table">
       <table>
