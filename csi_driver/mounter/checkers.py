@@ -13,7 +13,7 @@ import threading
 import time
 from dataclasses import dataclass
 
-from csi_driver.mounter import ext4, mount_api
+from csi_driver.mounter import ext4, ext4_superblock, mount_api
 from csi_driver.mounter.programs import CHECK_SECONDS, CommandError
 from curve_py.rules.repairs import OUTPUT_CHARACTERS_MAX
 
@@ -24,6 +24,7 @@ _EXT4_RUNS_MAX = 3  # one correction can uncover the need for another
 _E2FSCK_ERRORS_LEFT, _E2FSCK_CANNOT_RUN = 4, 8
 _XFS_DIRTY_LOG = 2
 _DAMAGE = (errno.EUCLEAN, errno.EBADMSG, errno.EIO, errno.EINVAL)
+_SUPERBLOCK_REBUILT = "The superblock was lost and had no spare, so it is rebuilt, without a label."
 _LOG_DROPPED = "The log cannot be replayed, so it is discarded, and with it the latest changes."
 
 
@@ -98,6 +99,8 @@ def repair(device: str, kind: str, seconds: float = CHECK_SECONDS) -> Outcome:
 
 
 def _repair_ext4(device: str, transcript: _Transcript) -> None:
+    if ext4_superblock.rebuild_if_lost(device):
+        transcript.note(_SUPERBLOCK_REBUILT)
     for _ in range(_EXT4_RUNS_MAX):
         code = transcript.run("e2fsck", "-f", "-y", device)
         if code == 0:

@@ -22,7 +22,7 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 import grpc
 
 from csi_driver.failures import CsiError
-from csi_driver.mounter import checkers, commands, luks, nfs, nvme
+from csi_driver.mounter import checkers, commands, ext4_superblock, luks, nfs, nvme
 from csi_driver.mounter.nvme_table import read_subsystems
 from csi_driver.mounter.process import LENGTH
 from csi_driver.mounter.programs import CHECK_SECONDS, LONG_SECONDS, QUICK_SECONDS
@@ -211,6 +211,7 @@ class Mounter:
     allocate_log = remote(commands.allocate_log, LONG_SECONDS)
     check = remote(commands.check)
     repair = remote(checkers.repair)
+    is_ext4_beyond_repair = remote(ext4_superblock.is_beyond_repair)
     check_unclaimed = remote(commands.check_unclaimed)
     thaw_unmounted = remote(commands.thaw_unmounted, LONG_SECONDS)
     mount = remote(commands.mount)

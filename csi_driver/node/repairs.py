@@ -54,6 +54,15 @@ class Repairs:
         finally:
             self.running.discard(volume.id)
 
+    async def refuse_if_beyond_repair(self, volume: pb.Volume, device: agent_pb2.Device) -> None:
+        """Raises CsiError for an ext4, so that its Event does not name a repair that must fail."""
+        if await self._mounter.is_ext4_beyond_repair(device.device):
+            raise failed_precondition(
+                f"The ext4 of volume '{volume.name}' has lost its superblock. It has no spare one, "
+                "and none can be rebuilt, so a repair cannot help. The volume is left as it is. "
+                "Restore a snapshot or a backup from before the damage."
+            )
+
     async def _run(self, volume: pb.Volume, device: agent_pb2.Device, kind: str) -> bool:
         volume = await self._client.call("BeginRepair", pb.BeginRepairRequest(volume_id=volume.id))
         repair = repair_of(volume.labels, volume.uuid)

@@ -259,6 +259,8 @@ class Staging:
                 'StorageClass with `encrypted: "true"` and its Secret, or in a static '
                 "PersistentVolume a volumeHandle that begins with curve-luks-."
             )
+        if known == "ext4" and not found:
+            await self.repairs.refuse_if_beyond_repair(volume, device)
         if found != wanted:
             raise MountError(
                 "damaged" if known and found in _WITHOUT_SUPERBLOCK else "refused",

@@ -264,12 +264,26 @@ def test_a_superblock_is_restored(cluster, node, kind):
     remove_with_snapshots(cluster, node, name, volume)
 
 
+def test_a_small_ext4_gets_a_new_superblock(cluster, node):
+    volume = node.create("small", MOUNT, 64 * MIB)
+    node.shell(f"cd {node.use(volume, MOUNT)}; echo kept >file; xfs_io -x -c 'shutdown -f' .")
+    node.end_use(volume)
+    damage(node, volume, "dd if=/dev/zero of=$device bs=4k count=1 conv=fsync")
+    assert "`curve volume repair small`" in refusal(REFUSED, node.use, volume, MOUNT)
+    request_repair(cluster, "small")
+    assert "file" in os.listdir(node.use(volume, MOUNT))  # only the journal had its name
+    assert "it is rebuilt" in cluster.curve("volume", "repair", "small", "--last")["output"]
+    remove_with_snapshots(cluster, node, "small", volume)
+
+
 def test_a_failed_repair_is_shown_and_not_repeated(cluster, node):
     volume = with_a_file(node, "wiped")
     damage(node, volume, "blkdiscard -f $device")
     request_repair(cluster, "wiped")
     assert "e2fsck could not repair it" in refusal(REFUSED, node.use, volume, MOUNT)
-    assert "nothing that is known" in refusal(REFUSED, node.use, volume, MOUNT)
+    said = refusal(REFUSED, node.use, volume, MOUNT)
+    assert "a repair cannot help" in said
+    assert "volume repair" not in said
     (snapshot,) = snapshots_of(cluster, "wiped")
     shown = cluster.run("volume", "repair", "wiped", "--last", json=False)
     assert shown.returncode == 1

@@ -102,6 +102,9 @@ class StandIns:
             self.backing[self.number] = f"/curve:{UUID}"
 
     # The mounter.
+    async def is_ext4_beyond_repair(self, _device: str) -> bool:
+        return False
+
     async def probe(self, _device: str) -> str:
         if self.probe_fails:
             raise MountError("failed", "cannot be read")
