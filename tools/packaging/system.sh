@@ -59,7 +59,7 @@ stage_programs() {
 stage_system_files() {
   local unit shell python=("$package/bin/python" -BP) documents=$root/usr/share/doc/curve
   for unit in deploy/systemd/*; do
-    sed "s|/opt/curve/bin|$home/bin|" "$unit" |
+    sed "s|/opt/curve/bin|/usr/libexec/curve|" "$unit" |
       install -Dm644 /dev/stdin "$root/usr/lib/systemd/system/${unit##*/}"
   done
   install -Dm644 -t "$root/usr/lib/systemd/system-preset" deploy/package/80-curve.preset

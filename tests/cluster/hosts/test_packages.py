@@ -271,6 +271,7 @@ def test_the_programs_of_the_rpm_run_the_main_job_on_an_old_glibc(debian, host, 
         micromamba create -yq --override-channels -c conda-forge -p {old} \
           sysroot_linux-64=2.34 libstdcxx-ng=11 libgcc-ng=11 patchelf
         cp -a {debian.root}/usr/lib/curve {host.root}/usr/lib/
+        cp -a {debian.root}/usr/libexec/curve {host.root}/usr/libexec/
         cp -a {old}/x86_64-conda-linux-gnu/sysroot/lib64/. {host.root}/var/lib/old
         cp -L {old}/lib/libstdc++.so.6 {old}/lib/libgcc_s.so.1 {host.root}/var/lib/old
         cp {ROOT}/tools/quickstart_steps.py {host.root}/var/lib
@@ -290,7 +291,7 @@ def test_a_host_without_services_keeps_nothing(three, debs):
     for deb in debs:
         install(three[0], deb)
     three[0].run("grep -r curve-exports /etc/apparmor.d")
-    three[0].run("dpkg --purge curve && test ! -e /usr/lib/curve")
+    three[0].run("dpkg --purge curve && test ! -e /usr/lib/curve -a ! -e /usr/libexec/curve")
     three[0].run("grep -r curve-exports /etc/apparmor.d", code=1)
 
 
