@@ -392,6 +392,7 @@ class Devices:
     async def resume(self) -> None:
         """Takes up what an earlier agent has left; goes on in the background."""
         held = await asyncio.to_thread(self._holder.held)
+        await asyncio.to_thread(self._remove_released)  # to learn of those that still have a user
         kinds = {kind.name: kind for kind in self._kinds}
         records = await asyncio.to_thread(self._records.load, kinds)
         for record in records:
@@ -420,7 +421,7 @@ class Devices:
         """Finds devices that somebody else has ended: `losetup -d`, an aborted connection."""
         while True:
             await asyncio.sleep(_LOOK_SECONDS)
-            ended = await asyncio.to_thread(self._node.ended_devices)
+            ended = await asyncio.to_thread(self._look)
             for served in self._with_exports(ended):
                 is_serving = served.state == pb.DEVICE_STATE_SERVING
                 if not is_serving or self._is_busy(served.record.volume_id):
@@ -428,6 +429,15 @@ class Devices:
                 with contextlib.suppress(BusyError):
                     async with self._exclusively(served.record.volume_id):
                         await self._revive(served)
+
+    def _look(self) -> Collection[int]:
+        """Returns the exports whose devices have ended. Blocks."""
+        self._remove_released()
+        return self._node.ended_devices()
+
+    def _remove_released(self) -> None:
+        for kind in self._kinds:
+            kind.remove_released()
 
     async def _watch_pools(self) -> None:
         """The user of a device gets only ENOSPC or EIO, so the log names a full pool."""

@@ -6,10 +6,13 @@ exists, and a successor continues with it. Thread: see kinds.py.
 
 from __future__ import annotations
 
+import contextlib
 import os
 from dataclasses import replace
+from functools import cached_property
 from pathlib import Path
 
+from curve_py.errors import CurveError
 from curve_py.linux import block_device
 from curve_py.proto import agent_pb2 as pb
 from node_agent import loop_settings
@@ -83,9 +86,33 @@ class FuseKind(Kind):
     def detach(self, record: Record, force: bool, export: int = 0) -> None:
         if force:  # the kernel releases it with its last user, when no agent knows it any more
             self.reset_settings(record)
+            self._forced.add((record.number, record.volume_uuid))
         self._node.loop_detach(record.number, record.volume_uuid, force)
         if not force:  # it remains if a program has opened it at the last moment
             self.reset_settings(record)
+
+    @cached_property
+    def _forced(self) -> set[tuple[int, str]]:
+        """The numbers and UUIDs of devices that wait for their last user, also older ones."""
+        found = set()
+        for number in self.numbers() if os.access(_BLOCK, os.R_OK) else ():
+            with contextlib.suppress(OSError):  # it has no file
+                is_ending = (_BLOCK / f"loop{number}/loop/autoclear").read_text() == "1\n"
+                if is_ending and (uuid := self._node.loop_identity(number)):
+                    found.add((number, uuid))
+        return found
+
+    def remove_released(self) -> None:
+        """The last user's close only takes the file from a loop device, and leaves the device."""
+        for number, uuid in self._forced.copy():
+            if self._node.loop_identity(number) == uuid:
+                continue
+            entry = _BLOCK / f"loop{number}"
+            if entry.exists() and not (entry / "loop").exists():
+                with contextlib.suppress(CurveError):  # the next turn tries again
+                    self._node.loop_detach(number, uuid, True)
+            else:  # it is gone, or another program has given it a file
+                self._forced.discard((number, uuid))
 
     def reset_settings(self, record: Record) -> None:
         if self._node.loop_identity(record.number) in ("", record.volume_uuid):

@@ -105,6 +105,9 @@ class Kind(ABC):
     def reset_settings(self, record: Record) -> None:  # noqa: B027
         """Takes back what the next user of a lost or released device would inherit."""
 
+    def remove_released(self) -> None:  # noqa: B027
+        """Removes the devices that were detached by force, and whose last user has left since."""
+
     def remove_remains(self, record: Record) -> None:
         """Removes what the kernel still has of a device that is gone or was never completed."""
         self.reset_settings(record)

@@ -21,6 +21,7 @@ from harness.nodes.gateway import Gateway
 from harness.wait import eventually
 
 from curve_py.errors import ConflictError, InvalidError
+from curve_py.proto.agent_pb2 import DEVICE_TYPE_FUSE
 
 MIB = 1 << 20
 EXACT = 16 * MIB + 512
@@ -246,6 +247,23 @@ def test_a_busy_device_names_what_holds_it(connected, nodes, name, tmp_path):
     refusal.match(f"process {lazy} [^;]*uses files on {second}")
     assert f"process {idle} " not in refusal.value.message
     assert agent.detach(volume_name=name)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_forced_device_goes_with_its_last_user(connected, nodes, name, tmp_path, restarts):
+    connected.volumes().create(name, "32MiB", sector_size=512)
+    node = nodes[0]
+    device = node.agent.attach(volume_name=name, device_type=DEVICE_TYPE_FUSE).device
+    shell(f"{TWO_PARTITIONS} {device}")
+    first, _ = node.agent.attach(volume_name=name, partitions=True).partitions
+    shell(f"mkfs.ext4 -q {first}")
+    with holding(f"mount {first} {tmp_path}"):
+        assert node.agent.detach(volume_name=name, force=True)
+        if restarts:
+            node.stop()
+            node.start()
+        assert os.path.exists(first)
+    eventually(lambda: not Path("/sys/block", Path(device).name).exists())
 
 
 def findings_of(connected, name):
