@@ -6,7 +6,8 @@ volume's device alone, even if the kernel gives its number to another.
 
 One more rule covers all of Curve's devices. It keeps the host from activating the volume groups and
 RAID arrays of a guest, which would hold the device open and write to it behind the guest's back. A
-persistent volume whose partitions the host sees belongs to the host, and is exempt. Blocks.
+persistent volume whose partitions the host sees belongs to the host, and is exempt. On a Kubernetes
+node, the rule protects claims likewise. Blocks.
 """
 
 from __future__ import annotations
@@ -24,23 +25,45 @@ from node_agent import partitions
 
 SYSTEM_FOLDER = Path("/dev/curve")
 _UDEV = Path("/run/udev")
+_GUEST_FILE = "rules.d/62-curve-guests.rules"
 # These run after blkid (60) and a volume's own rules (61), and before those of mdadm (64) and LVM
 # (69), which go by ID_FS_TYPE. multipath claims only SCSI, DASD and NVMe devices. The links let one
 # pattern in LVM's filter hide the devices from its commands too, which ask no udev rule.
+# udev before 257 does not look into ublk devices, so these rules do that, and add its usual links.
 _GUEST_RULES = """\
 ACTION=="remove", GOTO="curve_end"
 SUBSYSTEM!="block", GOTO="curve_end"
+KERNEL=="nbd*", ATTRS{backend}=="curve:*", GOTO="curve_device"
+KERNEL=="loop*", ATTRS{loop/backing_file}=="*/curve:*", GOTO="curve_device"
+KERNEL=="ublkb[5-9][0-9][0-9][0-9][0-9][0-9]*", GOTO="curve_ublk"
+KERNEL=="ublkb10[0-4][0-9][0-9][0-9][0-9]*", GOTO="curve_ublk"
+@CLAIMS@GOTO="curve_end"
+LABEL="curve_ublk"
+ENV{ID_FS_TYPE}=="?*", GOTO="curve_device"
+IMPORT{builtin}="blkid"
+ENV{ID_PART_ENTRY_UUID}=="?*", SYMLINK+="disk/by-partuuid/$env{ID_PART_ENTRY_UUID}"
+ENV{ID_PART_ENTRY_NAME}=="?*", SYMLINK+="disk/by-partlabel/$env{ID_PART_ENTRY_NAME}"
+ENV{ID_FS_USAGE}!="filesystem|other|crypto", GOTO="curve_device"
+ENV{ID_FS_UUID_ENC}=="?*", SYMLINK+="disk/by-uuid/$env{ID_FS_UUID_ENC}"
+ENV{ID_FS_LABEL_ENC}=="?*", SYMLINK+="disk/by-label/$env{ID_FS_LABEL_ENC}"
+LABEL="curve_device"
 ENV{CURVE_FOR_HOST}=="1", GOTO="curve_end"
-KERNEL=="nbd*", ATTRS{backend}=="curve:*", GOTO="curve_guest"
-KERNEL=="loop*", ATTRS{loop/backing_file}=="*/curve:*", GOTO="curve_guest"
-KERNEL=="ublkb[5-9][0-9][0-9][0-9][0-9][0-9]*", GOTO="curve_guest"
-KERNEL=="ublkb10[0-4][0-9][0-9][0-9][0-9]*", GOTO="curve_guest"
-GOTO="curve_end"
-LABEL="curve_guest"
 SYMLINK+="curve-guests/%k"
 ENV{ID_FS_TYPE}=="LVM2_member|*_raid_member|bcache", ENV{ID_FS_TYPE}="guest_$env{ID_FS_TYPE}"
 LABEL="curve_end"
 """
+# A node also sees a claim through the kubelet's own loop device on top of a raw block volume,
+# through NVMe/TCP, and decrypted. On a host, the last two may be the host's own disks.
+_CLAIM_RULES = """\
+ATTRS{loop/backing_file}=="*/kubernetes.io/csi/volumeDevices/*", GOTO="curve_device"
+KERNEL=="nvme*", ATTRS{model}=="Curve", GOTO="curve_device"
+KERNEL=="dm-*", ATTR{dm/name}=="curve-*", ATTR{dm/uuid}=="CRYPT-*", GOTO="curve_device"
+"""
+_RELOAD_SECONDS = 10.0  # udev also finds new rules by itself, a few seconds later
+
+
+def guest_rules(*, for_claims: bool) -> str:
+    return _GUEST_RULES.replace("@CLAIMS@", _CLAIM_RULES if for_claims else "")
 
 
 def may_collide(name: str, other: str) -> bool:
@@ -63,12 +86,16 @@ class DeviceLinks:
                 f"{path} is another device already.", "Detach that one, or rename the volume."
             )
 
-    def shield_guests(self) -> None:
+    def shield_guests(self, node_root: Path | None = None) -> None:
         """Call it before the first attach. The rule stays, because devices can outlive the agent.
-        Raises OSError, CurveError.
+        An agent in a Pod gives the root directory of its node. Raises OSError, CurveError.
         """
-        if self._has_udev:
-            _install(_UDEV / "rules.d/62-curve-guests.rules", _GUEST_RULES)
+        if node_root is not None:
+            udev = node_root / _UDEV.relative_to("/")
+            if (udev / "control").exists():
+                _install(udev / _GUEST_FILE, guest_rules(for_claims=True), node_root)
+        elif self._has_udev:
+            _install(_UDEV / _GUEST_FILE, guest_rules(for_claims=False))
 
     def put(self, name: str, uuid: str, device: str, *, is_for_host: bool) -> None:
         """Raises OSError, CurveError."""
@@ -115,13 +142,16 @@ def _rule_file(uuid: str) -> Path:
     return _UDEV / "rules.d" / f"61-curve-{uuid}.rules"
 
 
-def _install(file: Path, rules: str) -> bool:
+def _install(file: Path, rules: str, root: Path | None = None) -> bool:
     """Returns whether udev did not have these rules yet."""
     is_new = not file.exists() or file.read_text() != rules
     if is_new:
         file.parent.mkdir(mode=0o755, exist_ok=True)
         write_durably(file, rules)
-    run_program("udevadm", "control", "--reload")
+    if root is None:
+        run_program("udevadm", "control", "--reload")
+    else:  # the image has no udevadm, and the node's own fits its udev
+        run_program("chroot", root, "udevadm", "control", "--reload", seconds=_RELOAD_SECONDS)
     return is_new
 
 
@@ -133,6 +163,8 @@ def _rules(name: str, uuid: str, kernel_name: str, is_for_host: bool) -> str:
         f'{match}, ENV{{DEVTYPE}}=="disk", SYMLINK+="curve/{name}"\n'
         f'{match}, ENV{{DEVTYPE}}=="partition", SYMLINK+="curve/{name}-part%n"\n'
     )
+    if kernel_name.startswith("ublkb"):  # udev before 257 would miss a new file system
+        rules += f'{match}, OPTIONS+="watch"\n'
     if is_for_host:
         rules += f'{match}, ENV{{CURVE_FOR_HOST}}="1"\n'
     if is_for_host and kernel_name.startswith("loop"):  # LVM's rule would skip its partitions

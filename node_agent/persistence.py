@@ -55,6 +55,7 @@ class Persistence:
         self._devices, self._credential, self._node_id = devices, credential, settings.node_id
         self._folder = settings.persistent_folder
         self._links = DeviceLinks(settings.device_links)
+        self._node_root = settings.node_root
         self._entries: dict[str, _Entry] = {}  # by UUID
         self._reasons: dict[str, str] = {}  # why one has no device, by UUID
         self._restoring: dict[str, asyncio.Task[None]] = {}  # by UUID
@@ -63,7 +64,7 @@ class Persistence:
     def resume(self) -> None:
         """Attaches the volumes in the background. Blocks (disk)."""
         try:
-            self._links.shield_guests()
+            self._links.shield_guests(self._node_root)
         except (OSError, CurveError) as error:
             cause = {"error": str(error), "remedy": "Let the agent write to /run/udev."}
             _log.warning("this host may activate the volume groups of guests", extra=cause)

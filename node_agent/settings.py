@@ -54,6 +54,11 @@ class AgentSettings(ServiceSettings):
         description="Directory for the links of persistent volumes. systemd can wait for them only "
         "in the default one.",
     )
+    node_root: UserPath | None = Field(
+        None,
+        description="For an agent in a Pod: the root directory of its node. The agent then keeps "
+        "that node's udev from activating LVM and RAID in claims.",
+    )
     io_threads: int = Field(
         0,
         ge=0,

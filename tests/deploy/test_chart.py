@@ -552,7 +552,7 @@ def test_nothing_needs_the_prometheus_operator_by_default():
 @pytest.mark.parametrize(("job", "expected"), [("", "curve/storage/curve"), ("mine", "mine")])
 def test_the_alerts_are_those_of_the_file_for_the_job_of_the_release(job, expected):
     values = MONITORED | {"job": job, "labels": {"release": "prometheus"}}
-    ports = {"csi": {"agentMetricsPort": 7801}, "shares": {"metricsPort": 7901}}
+    ports = {"shares": {"metricsPort": 7901}}
     objects = render({"monitoring": values} | ports)
     monitor, rule = objects["PodMonitor", "curve"], objects["PrometheusRule", "curve"]
     source = (CHART / "files/alerts.yaml").read_text()
@@ -573,7 +573,7 @@ def test_the_alerts_are_those_of_the_file_for_the_job_of_the_release(job, expect
 def test_the_pod_monitor_selects_the_servers_of_all_zones_by_a_port_that_they_have():
     objects = render({"monitoring": MONITORED, "zones": ZONES} | GATEWAYS)
     monitor = objects["PodMonitor", "curve"]["spec"]
-    (endpoint,) = monitor["podMetricsEndpoints"]
+    endpoint, _agents = monitor["podMetricsEndpoints"]
     (one_of,) = monitor["selector"]["matchExpressions"]
     scraped = set()
     for (_, name), each in objects.items():

@@ -31,11 +31,6 @@ def start_udev() -> None:
         layers = f"lowerdir={os.environ['CURVE_VM']}/lvm/{name}:/{name}"
         options = f"{layers},upperdir={upper},workdir={work}"
         run("mount", "-t", "overlay", "-o", options, name, f"/{name}")
-    # Debian 12's udev is older than the kernels on which the agent chooses ublk, and skips those.
-    Path("/etc/udev/rules.d").mkdir(exist_ok=True)
-    Path("/etc/udev/rules.d/60-ublk.rules").write_text(
-        'ACTION!="remove", KERNEL=="ublkb*", IMPORT{builtin}="blkid"\n'
-    )
     os.environ["SYSTEMD_IGNORE_CHROOT"] = "1"
     run("sh", "-c", "/lib/systemd/systemd-udevd --daemon >/dev/null 2>&1")
     load_module()

@@ -212,7 +212,7 @@ csi:
   # Volumes that one node may have at once. 0: no limit.
   volumesMax: 128
   # Port on each node for the agent's metrics. 0: none.
-  agentMetricsPort: 0
+  agentMetricsPort: 7801
   # Port on each node for the node plugin's liveness probe. Change it if another CSI driver uses it.
   healthPort: 9808
   # Nodes that may use volumes. Drain a node before it stops matching this or `tolerations`, because

@@ -33,7 +33,7 @@ spec:
       {{- include "curve.imagePullSecrets" $ | nindent 6 }}
       # A minute for a successor, a minute for volumes that are being unmounted, then the last sync.
       terminationGracePeriodSeconds: 180
-      hostPID: true   # for the host's modprobe, and to take the devices from an agent without a holder
+      hostPID: true   # for the host's modprobe and udev, and to take the devices from an agent without a holder
       hostNetwork: true   # I/O must not depend on other pods
       dnsPolicy: ClusterFirstWithHostNet
       affinity:
@@ -68,7 +68,7 @@ spec:
               case "$HOST_IP" in *:*) any='[::]' ;; *) any=0.0.0.0 ;; esac
               {{- end }}
               exec curve-agent --config /etc/curve/config/agent.toml --node-id "$NODE_NAME" --share-address "$HOST_IP" \
-                --device-type {{ $type }} \
+                --device-type {{ $type }} --node-root /proc/1/root \
                 {{- with .Values.csi.agentIoThreads }}
                 --io-threads {{ int . }} \
                 {{- end }}
