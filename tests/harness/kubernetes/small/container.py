@@ -20,6 +20,9 @@ from harness.kubernetes.small.api import PORT, timestamp
 from harness.kubernetes.small.sandbox import DEVICES, PATH, ROUTER, Process
 from harness.kubernetes.small.volumes import field_of
 
+# The packages may be links to a checkout. Only directories can be mounted.
+_LINKS = [p.resolve() for p in Path(sysconfig.get_path("purelib")).iterdir() if p.is_symlink()]
+_LINKED = {p if p.is_dir() else p.parent for p in _LINKS}
 _IMAGE = {
     "/usr",
     "/bin",
@@ -29,8 +32,7 @@ _IMAGE = {
     "/etc/alternatives",
     sys.prefix,
     sys.base_prefix,
-    # The packages may be links to a checkout.
-    *(str(p.resolve()) for p in Path(sysconfig.get_path("purelib")).iterdir() if p.is_symlink()),
+    *(str(p) for p in _LINKED if p.parent not in _LINKED),
 }
 _BACK_OFF_SECONDS_MAX = 20
 _ENTER_ROOT = f"""
