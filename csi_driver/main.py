@@ -120,7 +120,9 @@ async def serve(settings: CsiSettings, credential: Credential, stop: asyncio.Eve
             )
             if not await mounter.may_grow_ext4():
                 _log.warning("mounted ext4 does not grow here: CAP_SYS_RESOURCE is missing")
-            lost_mounts = LostMounts(settings, client, devices, mounter, check, node.unbound)
+            lost_mounts = LostMounts(
+                settings, client, devices, mounter, check, node.unbound, node.damage
+            )
             tending += [
                 supervisor.keep(lost_mounts.run),
                 supervisor.keep(upkeep.run),

@@ -25,7 +25,13 @@ _log = logging.getLogger(__name__)
 
 
 def record_event(
-    api: Client, target: Any, reason: str, message: str, *, is_warning: bool = False
+    api: Client,
+    target: Any,
+    reason: str,
+    message: str,
+    *,
+    is_warning: bool = False,
+    labels: dict[str, str] | None = None,
 ) -> None:
     """`target` is a lightkube object, which need not exist any more. A failure is only logged."""
     kind, metadata = api_info(target).resource, target.metadata
@@ -39,7 +45,9 @@ def record_event(
     digest = hashlib.sha256(f"{subject} {reason} {message}".encode()).hexdigest()[:32]
     now = datetime.now(UTC).replace(microsecond=0)
     event = Event(
-        metadata=ObjectMeta(name=f"curve.{digest}", namespace=metadata.namespace or "default"),
+        metadata=ObjectMeta(
+            name=f"curve.{digest}", namespace=metadata.namespace or "default", labels=labels
+        ),
         involvedObject=subject,
         reason=reason,
         message=message[:_MESSAGE_CHARACTERS_MAX],

@@ -20,13 +20,15 @@ _CALL_SECONDS = 3.0
 _log = logging.getLogger(__name__)
 
 
-def heard_nodes(client: MetaClient, names: Iterable[str]) -> dict[str, bool | None]:
-    """Whether a service of Curve runs on each node. None means that the leader cannot tell."""
+def heard_nodes(
+    client: MetaClient, names: Iterable[str], service: str = ""
+) -> dict[str, bool | None]:
+    """Whether that service, or any, runs on each node. None means that the leader cannot tell."""
     unknown: dict[str, bool | None] = dict.fromkeys(names)
     if not unknown:
         return {}
     try:
-        request = pb.GetHeardNodesRequest(nodes=list(unknown))
+        request = pb.GetHeardNodesRequest(nodes=list(unknown), service=service)
         answer = client.call("GetHeardNodes", request, _CALL_SECONDS)
     except CurveError as error:
         _log.info("the metaservers do not say which nodes run", extra={"error": error.message})

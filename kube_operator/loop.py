@@ -41,6 +41,7 @@ from kube_operator.lost_pods import LostPods
 from kube_operator.node_checks import NodeChecks, forget_checks
 from kube_operator.node_life import NodeState
 from kube_operator.nodes import Nodes
+from kube_operator.outage import explained
 from kube_operator.places import Phase, Place, note_starts, places_of
 from kube_operator.predecessors import stop_predecessors
 from kube_operator.release import Release, pod_names, pod_spec_of
@@ -48,6 +49,8 @@ from kube_operator.security import Security, secret_items
 from kube_operator.servers.keeper import Keeper
 from kube_operator.servers.leader import Metaservers
 from kube_operator.servers.rollout import NOT_APPLIED, outdated_places
+from kube_operator.telling import Teller
+from kube_operator.unheard_nodes import unheard_findings
 from kube_operator.uninstall_guard import create_uninstall_guard
 from kube_operator.unused_keys import delete_unused_keys
 from kube_operator.workloads import Workloads
@@ -95,6 +98,7 @@ class Operator:
         self._lease = OperatorLease(release, settings.budget, settings.pod_name)
         self._growth = ClaimGrowth(release, settings.claim_size)
         self._security = security
+        self._teller = Teller(release, settings.pod_name)
         plan = Plan.parse(settings.node_checks) if settings.node_checks else None
         self._checks = NodeChecks(release, plan, settings.pod_name) if plan else None
         self._duties: tuple[Keeper, Declarations] | None = None
@@ -257,7 +261,13 @@ class Operator:
             rollout=rollout if outdated_places(keeper.seen) else "",
             failovers=self._failover.plans if self._failover else {},
         )
-        report_findings(keeper.metaservers.cluster.client, findings, plans)
+        client, seen = keeper.metaservers.cluster.client, keeper.seen
+        if seen.leader:
+            findings += unheard_findings(client, seen, self._founding.driver_name)
+        report_findings(client, findings, plans)
+        if not seen.leader:
+            findings = explained(seen, findings, plans.pods, self._release.namespace)
+        self._teller.tell(findings, seen.pods, has_leader=bool(seen.leader))
 
     def _read_secret(self, name: str) -> dict[str, str] | None:
         found = self._release.find(Secret, name)

@@ -20,6 +20,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from curve_py.base.chart import RECOVERING, in_operator_pod
 from curve_py.errors import ConfigError, CurveError, UnavailableError
 from curve_py.parsing.addresses import parse_addresses
 from curve_py.parsing.arguments import Parser
@@ -348,10 +349,11 @@ def _await_founding(given: argparse.Namespace) -> int:
     print("This metaserver is empty, and waits for the operator to form the cluster.", flush=True)
     if is_founder(given.token_file, given.record_file, given.pod_ip, given.http_port):
         return 0
+    operator_health = in_operator_pod("curve health")
     print(
-        "The cluster was formed without this volume. A metaserver with an empty volume joins it by "
-        "the value metaserver.joined: see docs/guides/kubernetes-recovering.md, "
-        "Replacing a metaserver."
+        "The cluster was formed without this volume. The remedy depends on how many metaservers "
+        f"are lost, and `{operator_health}` names it. {RECOVERING} has the runbooks for one, most "
+        "and all of them."
     )
     return NOT_A_FOUNDER
 

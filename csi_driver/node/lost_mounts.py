@@ -3,7 +3,8 @@
 Health shows the report, and the operator replaces those Pods (operator/lost_pods.py). Invariant: a
 Pod is named only if mount_check.py finds a fault in its own mount, so a Pod that has the volume's
 next mount is not. The kubelet's paths name the Pod, and its file beside each mount names the driver
-and the volume. Thread: the asyncio loop.
+and the volume. A file system that is too damaged to mount is reported without Pods, because a new
+Pod would fare no better. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ import logging
 import os
 import random
 import re
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -22,6 +24,7 @@ from csi_driver.failures import CsiError
 from csi_driver.mounter.client import Mounter
 from csi_driver.node.devices import SUB_PATHS, Devices
 from csi_driver.node.mount_check import GONE, Fault, MountCheck
+from csi_driver.node.repairs import Damage
 from csi_driver.node.shares.mounts import share_name_of
 from csi_driver.request.handle import Handle, ShareHandle, parse_handle, parse_share_handle
 from csi_driver.settings import CsiSettings
@@ -44,6 +47,7 @@ _TARGETS = {
 _REPORTER = "csi-node"  # in place of an agent's id
 _LOOK_SECONDS_MAX = 10.0  # the leader gives the operator only recent reports
 _CALL_SECONDS = 5.0
+_DAMAGE_SECONDS = 300.0  # the kubelet repeats a failed mount about every two minutes
 _PODS_MAX = 64  # of one volume, so that its entry fits into a report
 _TEXT_CHARACTERS_MAX = 250
 _log = logging.getLogger(__name__)
@@ -65,10 +69,12 @@ class LostMounts:
         mounter: Mounter,
         check: MountCheck,
         unbound: dict[str, Mount],
+        damage: dict[str, Damage],
     ) -> None:
-        """`unbound` is that of Staging. This class removes the entries that are outdated."""
+        """`unbound` and `damage` are those of Staging. This class removes outdated entries."""
         self._settings, self._client, self._check = settings, client, check
         self._devices, self._mounter, self._unbound = devices, mounter, unbound
+        self._damage = damage
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
@@ -76,7 +82,7 @@ class LostMounts:
         while True:
             await asyncio.sleep(min(self._settings.watch_seconds, _LOOK_SECONDS_MAX))
             try:
-                troubles = await self._troubles()
+                troubles = await self._troubles() + await self._damaged()
                 if is_due := is_due or bool(troubles):
                     # Pods that stay must not keep the others out of every report.
                     some = random.sample(troubles, min(len(troubles), DEVICE_TROUBLES_MAX))
@@ -87,6 +93,27 @@ class LostMounts:
                     is_due = bool(troubles)
             except (CurveError, CsiError) as error:
                 _log.debug("lost mounts are reported later", extra={"error": str(error)})
+
+    async def _damaged(self) -> list[DeviceTrouble]:
+        """Forgets a volume that has left this node, or that the kubelet no longer tries."""
+        if not self._damage:
+            return []
+        devices = {each.volume_uuid: each for each in await self._devices.all()}
+        troubles = []
+        for uuid, damage in list(self._damage.items()):
+            device = devices.get(uuid)
+            is_old = time.monotonic() > damage.found_at + _DAMAGE_SECONDS
+            if is_old or not device or device.state == agent_pb2.DEVICE_STATE_LOST:
+                del self._damage[uuid]
+                continue
+            trouble = DeviceTrouble(
+                kind=DeviceTrouble.KIND_DAMAGED,
+                volume_id=device.volume_id,
+                volume_name=device.volume_name,
+                reason=damage.reason[:_TEXT_CHARACTERS_MAX],
+            )
+            troubles.append(trouble)
+        return troubles
 
     async def _troubles(self) -> list[DeviceTrouble]:
         """The mounts are read before the devices, so no mount is newer than its volume's device."""

@@ -10,7 +10,9 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import time
 from collections.abc import Iterator
+from dataclasses import dataclass
 
 from csi_driver.failures import failed_precondition
 from csi_driver.mounter.client import Mounter, MountError
@@ -24,11 +26,20 @@ _log = logging.getLogger(__name__)
 _REPORT_SECONDS = 600.0  # without the report, the checker would have to run again
 
 
+@dataclass(frozen=True, slots=True)
+class Damage:
+    """Why the latest attempt to mount a volume has failed."""
+
+    reason: str
+    found_at: float  # in monotonic seconds
+
+
 class Repairs:
     def __init__(self, client: AsyncMetaClient, mounter: Mounter) -> None:
         self._client = client
         self._mounter = mounter
         self.running: set[int] = set()  # the ids of volumes
+        self.damage: dict[str, Damage] = {}  # by the volume's UUID, for lost_mounts.py
 
     async def run_if_requested(
         self, volume: pb.Volume, device: agent_pb2.Device, kind: str, *, is_full: bool
@@ -86,16 +97,19 @@ class Repairs:
         request = pb.EndRepairRequest(volume_id=volume.id, failure=failure, output=output)
         await self._client.call("EndRepair", request, _REPORT_SECONDS)
 
-
-@contextlib.contextmanager
-def naming_the_repair(volume: pb.Volume, *, reads_only: bool) -> Iterator[None]:
-    """Adds the remedy to the error of a damaged file system, which becomes an Event of the Pod."""
-    try:
-        yield
-    except MountError as error:
-        if error.kind != "damaged":
-            raise
-        remedy = repair_remedy(volume.name)
-        if reads_only:
-            remedy += " Then start one Pod that has write access to the volume, and no other."
-        raise MountError("damaged", f"{error.message.rstrip('.')}. {remedy}") from None
+    @contextlib.contextmanager
+    def noting_damage(self, volume: pb.Volume, *, reads_only: bool) -> Iterator[None]:
+        """Surrounds a mount. It notes a damaged file system for health, and adds the remedy to the
+        error, which becomes an Event of the Pod.
+        """
+        try:
+            yield
+        except MountError as error:
+            if error.kind != "damaged":
+                raise
+            self.damage[volume.uuid] = Damage(error.message, time.monotonic())
+            remedy = repair_remedy(volume.name)
+            if reads_only:
+                remedy += " Then start one Pod that has write access to the volume, and no other."
+            raise MountError("damaged", f"{error.message.rstrip('.')}. {remedy}") from None
+        self.damage.pop(volume.uuid, None)

@@ -84,6 +84,7 @@ class Node(NodeServicer):
         self._staging = Staging(client, devices, mounter)
         self._check = check
         self.growth, self.unbound = self._staging.growth, self._staging.unbound
+        self.damage = self._staging.repairs.damage
 
     # --- Stage ----------------------------------------------------------------------------------
 

@@ -30,7 +30,7 @@ from csi_driver.mounter.mount_options import with_discard
 from csi_driver.node.devices import Devices, Owner, number_of
 from csi_driver.node.full_pool import naming_a_full_pool, open_headroom
 from csi_driver.node.growth import Growth
-from csi_driver.node.repairs import Repairs, naming_the_repair
+from csi_driver.node.repairs import Repairs
 from csi_driver.request import encryption
 from csi_driver.request.capabilities import Access
 from csi_driver.request.handle import Handle
@@ -148,7 +148,7 @@ class Staging:
         else:
             options = with_discard(options)
         async with naming_a_full_pool(self._client, volume.id):
-            with naming_the_repair(volume, reads_only=reads_only):
+            with self.repairs.noting_damage(volume, reads_only=reads_only):
                 await self._prepare(volume, device, access.file_system, reads_only, on_headroom)
                 await self._mounter.mount(device.device, path, access.file_system, options)
         await self._grow(device, access, path, mode)

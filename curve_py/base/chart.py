@@ -50,7 +50,12 @@ def curve_command(template: str, *values: object) -> str:
 
 def operator_command(template: str, *values: object) -> str:
     """Like `curve_command`, for the program `curve-operator`."""
-    return _inside("deployment/{}-operator") + command_text("curve-operator " + template, *values)
+    return in_operator_pod(command_text("curve-operator " + template, *values))
+
+
+def in_operator_pod(command: str) -> str:
+    """That Pod runs even if no metaserver's does."""
+    return _inside("deployment/{}-operator") + command
 
 
 def _inside(workload: str) -> str:

@@ -91,12 +91,14 @@ class StoreLag(_message.Message):
     def __init__(self, store_id: _Optional[bytes] = ..., unreached_count: _Optional[int] = ..., behind_count: _Optional[int] = ..., takes_no_orders: _Optional[bool] = ...) -> None: ...
 
 class GetHeardNodesRequest(_message.Message):
-    __slots__ = ("header", "nodes")
+    __slots__ = ("header", "nodes", "service")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     nodes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., nodes: _Optional[_Iterable[str]] = ...) -> None: ...
+    service: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., nodes: _Optional[_Iterable[str]] = ..., service: _Optional[str] = ...) -> None: ...
 
 class HeardNodes(_message.Message):
     __slots__ = ("heard", "silent")
@@ -171,12 +173,14 @@ class DeviceTrouble(_message.Message):
         KIND_WAITING: _ClassVar[DeviceTrouble.Kind]
         KIND_SILENT: _ClassVar[DeviceTrouble.Kind]
         KIND_MOUNT_BROKEN: _ClassVar[DeviceTrouble.Kind]
+        KIND_DAMAGED: _ClassVar[DeviceTrouble.Kind]
     KIND_UNSPECIFIED: DeviceTrouble.Kind
     KIND_LOST: DeviceTrouble.Kind
     KIND_MISSING: DeviceTrouble.Kind
     KIND_WAITING: DeviceTrouble.Kind
     KIND_SILENT: DeviceTrouble.Kind
     KIND_MOUNT_BROKEN: DeviceTrouble.Kind
+    KIND_DAMAGED: DeviceTrouble.Kind
     KIND_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]

@@ -178,18 +178,20 @@ class Instances:
                     )
 
     def heard_nodes(
-        self, nodes: Iterable[str], stores: Iterable[tuple[str, float]]
+        self, nodes: Iterable[str], stores: Iterable[tuple[str, float]], service: str = ""
     ) -> dict[str, bool]:
         """Whether a service runs on each node; it omits those for which that is not known.
 
-        `stores` has the node and the time of each chunkserver's last heartbeat.
+        `stores` has the node and the time of each chunkserver's last heartbeat. With `service`,
+        only the calls of that service count.
         """
         calls = []
         for name, claims in self._names.items():
-            if name.service in _OF_NODES and not name.key:
+            if name.service in _OF_NODES and not name.key and service in ("", name.service):
                 rivals = [rival for rival, _ in claims.rivals.values()]
                 calls += [(name.name, each.heard_at) for each in (claims.holder, *rivals) if each]
-        calls += stores
+        if not service:
+            calls += stores
         seconds = self._patience_seconds(Name(Service.AGENT, "")) + _RESTART_SECONDS
         since = clock.monotonic() - seconds
         heard = {node for node, heard_at in calls if heard_at > since}

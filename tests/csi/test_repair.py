@@ -221,6 +221,29 @@ def test_the_printed_command_repairs_once_and_can_be_undone(cluster, node):
     remove(node, volume)
 
 
+def test_health_names_damage_until_it_is_repaired_or_the_volume_leaves(cluster, node):
+    def findings():
+        found = connected.health().findings
+        return [each for each in found if each.subject == "node-1/told"]
+
+    volume = with_a_file(node, "told")
+    damage(node, volume, NAMELESS_DIRECTORY)
+    with cluster.connect() as connected:
+        refusal(REFUSED, node.use, volume, MOUNT)
+        [found] = eventually(findings)
+        assert found.code == "file_system_damaged"
+        assert "`curve volume repair told`" in found.remedy
+        node.unpublish(volume)  # the kubelet does not unstage after a failure
+        eventually(lambda: "file_system_damaged" not in str(findings()))
+
+        refusal(REFUSED, node.use, volume, MOUNT)
+        eventually(lambda: "file_system_damaged" in str(findings()))
+        request_repair(cluster, "told")
+        node.use(volume, MOUNT)
+        eventually(lambda: not findings())
+    remove_with_snapshots(cluster, node, "told", volume)
+
+
 def test_a_mounted_file_system_waits_and_its_log_is_replayed(cluster, node):
     volume = node.create("dirty-log", XFS, 320 * MIB)
     target = node.use(volume, XFS)

@@ -23,6 +23,7 @@ from curve_py.client.pools.operations import pool_info
 from curve_py.client.status import health
 from curve_py.errors import CurveError, UnavailableError
 from curve_py.host.lost_addresses import with_lost_addresses
+from curve_py.host.operator_notes import with_operator_findings
 from curve_py.local.agent import LocalAgent
 from curve_py.local.processes import SHARE_SERVER, Processes
 from curve_py.local.running import check_running
@@ -74,7 +75,7 @@ def run(
         if not (json or elsewhere):  # with --json, the error must be the only object
             output.table({}, _COLUMNS, _rows(_services(directory, None)))
         raise
-    report = with_lost_addresses(report)
+    report = with_operator_findings(with_lost_addresses(report))
     status = cluster_status(survey.status)
     pools = [pool_info(message) for message in survey.status.pools]
     services, names = _services(directory, survey), Names(directory)

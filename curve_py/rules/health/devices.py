@@ -9,7 +9,15 @@ from curve_py.base.command_text import command_text
 from curve_py.proto.health_pb2 import DeviceTrouble
 from curve_py.proto.meta_pb2 import ClusterStatus
 from curve_py.rules.health.findings import Draft, finding
-from curve_py.rules.health.remedies import after_plan, do, if_decided, investigate, placed, run
+from curve_py.rules.health.remedies import (
+    after_plan,
+    do,
+    if_decided,
+    investigate,
+    otherwise,
+    placed,
+    run,
+)
 from curve_py.rules.health.wording import in_its_log
 
 _REPLACE_PODS = (
@@ -24,6 +32,8 @@ def device_findings(status: ClusterStatus) -> Iterator[Draft]:
             yield _lost(each)
         elif each.kind == DeviceTrouble.KIND_MOUNT_BROKEN:
             yield _broken(each)
+        elif each.kind == DeviceTrouble.KIND_DAMAGED:
+            yield _damaged(each)
         elif each.kind == DeviceTrouble.KIND_MISSING:
             yield _missing(each)
         elif each.kind in (DeviceTrouble.KIND_WAITING, DeviceTrouble.KIND_SILENT):
@@ -69,6 +79,19 @@ def _broken(trouble: DeviceTrouble) -> Draft:
             "this recurs, because the file system is damaged",
             run("volume repair", trouble.volume_name, note="it waits for the next Pod's mount"),
         ),
+    )
+
+
+def _damaged(trouble: DeviceTrouble) -> Draft:
+    """Only a node plugin reports it."""
+    name = trouble.volume_name
+    return finding(
+        "file_system_damaged",
+        _subject(trouble),
+        f"Pods on {trouble.node_id} cannot mount volume '{name}', because its file system is "
+        f"damaged. {trouble.reason}",
+        do(run("volume repair", name, note="it waits for the next mount with write access")),
+        otherwise(investigate("restore the volume from a snapshot or a backup")),
     )
 
 

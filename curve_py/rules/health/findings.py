@@ -38,6 +38,7 @@ _WARN, _ERROR = Severity.WARN, Severity.ERROR
 
 # The severity and the meaning of each code. A report lists those of one severity in this order.
 CODES: dict[str, tuple[Severity, str]] = {
+    "metaservers_lost": (_ERROR, "On Kubernetes, most or all metaservers lack their data."),
     "metaservers_unreachable": (_ERROR, "No metaserver answers."),
     "metaservers_no_quorum": (_ERROR, "Some metaservers answer, but no leader serves requests."),
     "metaserver_leader_unreachable": (
@@ -82,6 +83,7 @@ CODES: dict[str, tuple[Severity, str]] = {
     "export_not_served": (_ERROR, "No gateway serves an NVMe/TCP export, so its hosts wait."),
     "device_lost": (_ERROR, "A block device has lost its volume, so all its I/O fails."),
     "mount_broken": (_ERROR, "A Pod's mount has shut down, turned read-only or gone stale."),
+    "file_system_damaged": (_ERROR, "A Pod cannot mount a volume until it is repaired."),
     "load_failed": (_ERROR, "A volume's source has changed or is corrupt, so some reads fail."),
     "load_waiting": (_ERROR, "A volume cannot be loaded at present, so some reads wait."),
     "metadata_reverted": (_ERROR, "The metaservers are in an earlier state, and refuse changes."),
@@ -174,6 +176,11 @@ CODES: dict[str, tuple[Severity, str]] = {
     ),
     "declaration_not_applied": (_WARN, "A repository or a policy differs from the chart's values."),
     "node_unfit": (_WARN, "A Kubernetes node lacks something that Curve needs to run there."),
+    "node_cannot_mount": (
+        _WARN,
+        "The leader does not hear a ready Kubernetes node's plugin or agent.",
+    ),
+    "server_pod_down": (_WARN, "No leader answers, and a server's Pod is missing or cannot run."),
     "store_copy_on_write": (_WARN, "A store's data file is on Btrfs with copy-on-write."),
     "store_full": (_WARN, "A store refuses writes that need new space."),
     "authority_expired": (

@@ -35,6 +35,7 @@ _SHOWN_MAX = 100  # of each kind
 _REPORTED_KINDS = (
     pb.DeviceTrouble.KIND_LOST,
     pb.DeviceTrouble.KIND_MOUNT_BROKEN,
+    pb.DeviceTrouble.KIND_DAMAGED,
     pb.DeviceTrouble.KIND_MISSING,
     pb.DeviceTrouble.KIND_WAITING,
 )

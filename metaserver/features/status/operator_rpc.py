@@ -40,7 +40,7 @@ class OperatorCalls(Calls):
             for store_id, store in state.chunkservers.items()
             if (heartbeat := self._meta.health.heartbeat(store_id))
         ]
-        known = self._meta.instances.heard_nodes(request.nodes, stores)
+        known = self._meta.instances.heard_nodes(request.nodes, stores, request.service)
         return pb.HeardNodes(
             heard=[node for node, is_heard in known.items() if is_heard],
             silent=[node for node, is_heard in known.items() if not is_heard],

@@ -183,7 +183,7 @@ async def test_the_pod_of_a_stale_mount_is_reported(place, tmp_path, monkeypatch
     facts.write_text(json.dumps({"driverName": "ours", "volumeHandle": str(FIRST)}))
     kernel = Kernel(mounted(FIRST, str(tmp_path / "pods" / UUID / place)), statfs="dead")
     check = MountCheck(None, kernel, Staleness("n", metaservers()[1], kernel))
-    lost = LostMounts(SimpleNamespace(driver_name="ours"), None, None, kernel, check, {})
+    lost = LostMounts(SimpleNamespace(driver_name="ours"), None, None, kernel, check, {}, {})
     [trouble] = await lost._troubles()
     assert trouble.kind == trouble.KIND_MOUNT_BROKEN
     assert (trouble.volume_id, trouble.volume_name, *trouble.pod_uids) == (7, "s", UUID)

@@ -26,6 +26,9 @@ data:
   # who leads, which followers tell everybody: agents on hosts do not know the cluster's names.
   metaserver.sh: |
     set -eu
+    # This comes first, because people run `curve health` here while the metaserver waits.
+    if [ -n "${KEYRING_FILE:-}" ]; then ln -sf "$KEYRING_FILE" /run/curve/secret
+    else (umask 077; cat /etc/curve/secret/secret > /run/curve/secret); fi
     ordinal=${POD_NAME##*-}
     number() {
       found=$(getent ahosts "$1" | head -n 1 | cut -d ' ' -f 1)
@@ -95,8 +98,6 @@ data:
     # The token is spent as soon as the metaserver has a log.
     (until [ -e /data/meta/wal ]; do sleep 0.2; done; rm -f /data/founding-token) &
     umask 077
-    if [ -n "${KEYRING_FILE:-}" ]; then ln -sf "$KEYRING_FILE" /run/curve/secret
-    else cat /etc/curve/secret/secret > /run/curve/secret; fi
     exec curve-metaserver --config /run/curve/metaserver.toml $first
   chunkserver.sh: |
     set -eu

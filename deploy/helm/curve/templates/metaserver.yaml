@@ -121,6 +121,7 @@ spec:
             # For people: kubectl exec ... -- curve status
             - { name: CURVE_METASERVERS, value: "127.0.0.1:7101" }
             - { name: CURVE_SECRET_FILE, value: /run/curve/secret }
+            - { name: OPERATOR_FINDINGS_FILE, value: /etc/curve/findings/note }
             - { name: XDG_STATE_HOME, value: /run/curve/state }
           securityContext:
             allowPrivilegeEscalation: false
@@ -147,12 +148,17 @@ spec:
             - { name: config, mountPath: /etc/curve/config, readOnly: true }
             - { name: keyring, mountPath: /etc/curve/keyring, readOnly: true }
             - { name: founding, mountPath: /etc/curve/founding, readOnly: true }
+            - { name: findings, mountPath: /etc/curve/findings, readOnly: true }
             - { name: permit, mountPath: /etc/curve/permit, readOnly: true }
       volumes:
         - name: permit
           downwardAPI:
             items:
               - { path: may-format, fieldRef: { fieldPath: "metadata.annotations['curve.storage/may-format']" } }
+        - name: findings   # For `curve health` without a leader (kube_operator/telling.py).
+          downwardAPI:
+            items:
+              - { path: note, fieldRef: { fieldPath: "metadata.annotations['curve.storage/findings']" } }
         - { name: founding, configMap: { name: {{ $name }}-founding, optional: true } }
         - { name: run, emptyDir: { medium: Memory } }
         - { name: config, configMap: { name: {{ $name }}-config } }

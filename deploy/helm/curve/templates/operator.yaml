@@ -131,6 +131,7 @@ spec:
             - { name: CURVE_METASERVERS, value: {{ include "curve.metaservers" . | fromJsonArray | join "," | quote }} }
             - { name: POD_RELEASE, value: {{ printf "%s/%s" .Release.Namespace .Release.Name | quote }} }
             - { name: CURVE_SECRET_FILE, value: /etc/curve/keyring/keyring }
+            - { name: OPERATOR_FINDINGS_FILE, value: /etc/curve/findings/note }
             - { name: XDG_STATE_HOME, value: /tmp/state }
           {{- with $backups.envSecret }}
           envFrom:
@@ -148,12 +149,17 @@ spec:
           resources: {{- include "curve.operatorResources" . | nindent 12 }}
           volumeMounts:
             - { name: tmp, mountPath: /tmp }
+            - { name: findings, mountPath: /etc/curve/findings, readOnly: true }
             - { name: keyring, mountPath: /etc/curve/keyring, readOnly: true }
             {{- range $backups.volumeMounts }}
             - {{ toJson . }}
             {{- end }}
       volumes:
         - { name: tmp, emptyDir: { medium: Memory } }
+        - name: findings   # For `curve health` without a leader (kube_operator/telling.py).
+          downwardAPI:
+            items:
+              - { path: note, fieldRef: { fieldPath: "metadata.annotations['curve.storage/findings']" } }
         - { name: keyring, secret: { secretName: {{ $name }}-keyring, defaultMode: 288, optional: true } }
         {{- range $backups.volumes }}
         - {{ toJson . }}
@@ -185,6 +191,7 @@ metadata:
   labels: {{- include "curve.labels" . | nindent 4 }}
 rules:
   - { apiGroups: [""], resources: [pods], verbs: [list, create, patch, delete] }
+  - { apiGroups: [""], resources: [events], verbs: [list, delete] }   # those of findings that have ended
   - { apiGroups: [""], resources: [bindings], verbs: [create] }
   - { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, list, create, patch, delete] }
   - { apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch, delete] }

@@ -209,6 +209,7 @@ def _no_fault_sets_it_up(truth: Truth, finding: Finding) -> bool:
     *("mirror_split", "mirror_stopped", "mirror_failing", "mirror_unknown", "mirror_incomplete"),
     *("mirror_backups_missing", "mirror_lagging", "node_replacement_waits", "node_unfit"),
     *("data_on_managed_nodes", "declaration_not_applied", "mount_broken"),
+    *("metaservers_lost", "server_pod_down", "node_cannot_mount", "file_system_damaged"),
 )
 def _no_fault_strikes_its_subject(truth: Truth, finding: Finding) -> bool:
     """The faults strike only servers, and only after the tasks of the verbs have ended."""

@@ -102,6 +102,9 @@ def troubled_servers():
         "node_replacement_waits",
         "data_on_managed_nodes",
         "node_unfit",
+        "node_cannot_mount",
+        "metaservers_lost",
+        "server_pod_down",
         "declaration_not_applied",
     ):
         status.operator_report.findings.append(finding_message(reported(code, "n", "", do(wait()))))

@@ -17,8 +17,9 @@ from curve_py.service.meta_client import AsyncMetaClient
 from metaserver.features.status.operator_rpc import PLANS_SECONDS, REPORT_BYTES_MAX, REPORT_SECONDS
 
 
-async def is_heard(cluster, node):
-    answer = await cluster.call("GetHeardNodes", pb.GetHeardNodesRequest(nodes=[node]))
+async def is_heard(cluster, node, service=""):
+    request = pb.GetHeardNodesRequest(nodes=[node], service=service)
+    answer = await cluster.call("GetHeardNodes", request)
     return True if answer.heard else False if answer.silent else None
 
 
@@ -53,6 +54,18 @@ async def test_a_node_is_silent_after_a_stop_but_not_during_a_restart(cluster, s
     assert await verdicts(cluster, "a", 15) == {None}
     await asyncio.sleep(10)
     assert await is_heard(cluster, "a") is False
+
+
+async def test_other_services_do_not_speak_for_a_silent_node_plugin(cluster):
+    await cluster.start_chunkservers(1)
+    async with running(cluster, "server-0"):
+        await asyncio.sleep(30)
+        assert await is_heard(cluster, "server-0", "agent") is True
+        assert await is_heard(cluster, "server-0", "csi-node") is False
+        async with running(cluster, "server-0", Service.CSI_NODE):
+            for _ in range(10):
+                await asyncio.sleep(7)
+                assert await is_heard(cluster, "server-0", "csi-node") is True
 
 
 async def test_silence_does_not_count_while_the_leader_hears_no_node(cluster):
