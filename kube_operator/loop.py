@@ -70,6 +70,7 @@ class Settings:
     claim_size: str  # empty where the chunkservers have host directories
     pod_name: str
     budget: str
+    guard_resources: Mapping[str, Any] | None
     uninstall_guard: str  # empty if the chart has none
     node_failover: bool
     replace_pods: bool
@@ -189,6 +190,7 @@ class Operator:
             settings.budget,
             settings.replace_after_seconds,
             self._present_nodes,
+            settings.guard_resources,
         )
         declared = settings.repositories, settings.policies
         return keeper, Declarations(Cluster(addresses, credential), self._read_secret, *declared)
@@ -251,7 +253,7 @@ class Operator:
 
     def _report(self, keeper: Keeper, declarations: Declarations, places: Sequence[Place]) -> None:
         nodes = self._nodes.states or {}
-        findings = [*keeper.plan.findings, *declarations.tend()]
+        findings = [*keeper.plan.findings, *keeper.refused_pods(), *declarations.tend()]
         if not self._settings.accept_local_disks:
             findings += managed_nodes.findings(nodes, places)
         findings += self._checks.findings(nodes) if self._checks else []

@@ -82,6 +82,7 @@ def _parser() -> argparse.ArgumentParser:
     run.add_argument("--metaserver-ids", type=str.split, default=[])
     run.add_argument("--pod-name", required=True)
     run.add_argument("--budget", required=True)
+    run.add_argument("--guard-resources", type=json.loads)
     run.add_argument("--uninstall-guard", default="")
     run.add_argument("--auto-stores", type=json.loads, action="append", default=[])
     for flag, field in (("--repository", "repositories"), ("--policy", "policies")):
@@ -168,6 +169,7 @@ def _add_checks(
     for flag in ("namespace", "release", "pod-name"):
         preflight.add_argument(f"--{flag}", required=True)
     preflight.add_argument("--priority-class", action="append", default=[])
+    preflight.add_argument("--workload", type=json.loads, action="append", default=[])
     for verb in (run, preflight):
         verb.add_argument("--node-checks", default="", required=verb is preflight)
         verb.add_argument("--accept-local-disks", action="store_true")
@@ -240,7 +242,12 @@ def _preflight(given: argparse.Namespace) -> int:
     )
     with _kubernetes_errors("Repeat the command as `helm upgrade --install`."):
         warnings = preflight(
-            release, plan, given.pod_name, given.priority_class, given.accept_local_disks
+            release,
+            plan,
+            given.pod_name,
+            given.priority_class,
+            given.accept_local_disks,
+            given.workload,
         )
     print("\n".join(f"WARNING: {each}" for each in warnings) or "No node has failed its check.")
     return 0

@@ -7,22 +7,21 @@ Blocks, and raises ConfigError or the Kubernetes client's errors.
 
 from __future__ import annotations
 
+import copy
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 
-from lightkube import ApiError
-from lightkube.models.meta_v1 import ObjectMeta
-from lightkube.resources.core_v1 import Pod
-
 from curve_py.base.command_text import command_text
 from curve_py.errors import ConfigError
 from kube_operator import fitness, managed_nodes
+from kube_operator.admission import REMEDY, Admission, name_of_workload
 from kube_operator.fitness import Plan
 from kube_operator.host_directories import kept_volumes
 from kube_operator.node_checks import PATIENCE_SECONDS, NodeChecks
-from kube_operator.node_life import NodeState
+from kube_operator.node_life import NodeState, admits
 from kube_operator.objects import marks_of, name_of, volume_of
+from kube_operator.quotas import Json
 from kube_operator.release import COMPONENT_LABEL, Release
 
 _STRAGGLER_SECONDS = 30.0  # After this, enough fit nodes suffice. The operator checks the rest.
@@ -36,12 +35,14 @@ def preflight(
     own_pod: str,
     priority_classes: Sequence[str],
     accepts_local_disks: bool,
+    workloads: Sequence[Json],
 ) -> list[str]:
     """Returns a sentence for each problem that does not prevent the installation."""
     _delete_earlier_attempts(release, own_pod)
     if _exists(release):
         return []
-    if refusals := list(_admission_problems(release, plan, priority_classes)):
+    refusals = list(_admission_problems(release, plan, priority_classes))
+    if refusals := refusals or _workload_problems(release, workloads):
         raise ConfigError("\n".join(refusals), _AGAIN)
     if not accepts_local_disks:
         local = [need for need in plan.needs if need.uses_host_directory]
@@ -74,19 +75,17 @@ def _exists(release: Release) -> bool:
 
 
 def _admission_problems(release: Release, plan: Plan, classes: Sequence[str]) -> Iterator[str]:
-    """Only the API server knows all policies, so it is asked with Pods that it does not store."""
+    """Tries the Pod that checks nodes, with the privileges and priorities of the chart's Pods."""
 
     def refusal(**fields: object) -> str:
-        metadata = ObjectMeta(name=f"{release.name}-check", namespace=release.namespace)
-        pod = Pod(metadata=metadata, spec=fitness.pod_spec(plan.pod, **fields))
-        try:
-            release.api.create(pod, dry_run=True)
-        except ApiError as error:
-            return str(error.status.message)
-        return ""
+        template = {"spec": {**plan.pod, **fields}}
+        check = {"metadata": {"name": f"{release.name}-check"}, "spec": {"template": template}}
+        return Admission(release).refusal([check])
 
     if cause := refusal(hostNetwork=True):
         remedy = f"Exempt the namespace {release.namespace} from that policy."
+        if "quota" in cause.lower() or "LimitRange" in cause:
+            remedy = f"This Pod has operator.checkResources. {REMEDY}"
         if "PodSecurity" in cause:
             label = "pod-security.kubernetes.io/enforce=privileged"
             remedy = command_text(
@@ -101,6 +100,32 @@ def _admission_problems(release: Release, plan: Plan, classes: Sequence[str]) ->
                 f"Kubernetes refuses the priority class {name}: {cause}\n"
                 f"{remedy}, or name another class in the values."
             )
+
+
+def _workload_problems(release: Release, workloads: Sequence[Json]) -> list[str]:
+    """Tries each workload's Pod, and then whether all of them fit the quotas together."""
+    # Without Helm, the workloads start beside this Job. Their Pods must not count twice.
+    present, nodes = release.pods(), release.nodes()
+    admission = Admission(release, expects_priority_quota=True)
+    refused: dict[str, list[str]] = {}
+    everything: list[Json] = []
+    for workload in copy.deepcopy(workloads):
+        spec = workload["spec"]["template"]["spec"]
+        spec.pop("serviceAccountName", None)  # It does not exist yet.
+        count = workload["spec"].get("replicas", 1)
+        if workload["kind"] == "DaemonSet":
+            parsed = fitness.pod_spec(spec)
+            count = sum(admits(node, parsed) for node in nodes.values())
+        everything += [workload] * count
+        if cause := admission.refusal([workload], present):
+            refused.setdefault(cause, []).append(name_of_workload(workload))
+    problems = [
+        f"Kubernetes refuses the Pods of {', '.join(names)}: {cause}"
+        for cause, names in refused.items()
+    ]
+    if not problems and (cause := admission.refusal(everything, present)):
+        problems.append(f"Kubernetes would refuse some of Curve's Pods: {cause}")
+    return [*problems, REMEDY] if problems else []
 
 
 def _checked_nodes(release: Release, plan: Plan, checks: NodeChecks) -> dict[str, NodeState]:

@@ -1,8 +1,9 @@
 """Carries out one plan. No other code stops a server, or lets a drain evict one.
 
-Invariants: before a server that serves may stop, the executor closes the budget, takes the turn,
-and then finds that no server has stopped and no drain has begun since the snapshot. It takes one
-turn in a pass. A refused step ends those of its subject, and the next snapshot has that refusal.
+Invariants: before a server that serves may stop, the executor learns that Kubernetes would create
+its next Pod, closes the budget, takes the turn, and then finds that no server has stopped and no
+drain has begun since the snapshot. It takes one turn in a pass. A refused step ends those of its
+subject, and the next snapshot has that refusal.
 Blocks, and raises the Kubernetes client's errors, except those that are refusals.
 """
 
@@ -22,11 +23,13 @@ from lightkube.resources.core_v1 import Binding, PersistentVolumeClaim
 from curve_py.errors import ConflictError, CurveError
 from curve_py.records.chunkservers import store_id_bytes
 from curve_py.rules.stopping import Server
+from kube_operator.admission import REMEDY, Admission
 from kube_operator.events import record_event
 from kube_operator.founding import Record
 from kube_operator.node_life import NodeState
 from kube_operator.objects import meta
 from kube_operator.places import Place, places_of
+from kube_operator.quotas import Json
 from kube_operator.release import Release, unless_gone
 from kube_operator.servers import leader, plan
 from kube_operator.servers.evictions import Evictions
@@ -34,6 +37,7 @@ from kube_operator.servers.heirs import Heirs
 from kube_operator.servers.plan import Do, Plan, Step, Stop
 from kube_operator.servers.snapshot import Snapshot
 
+_BUDGET = "budget"  # the subject of a refusal that keeps the disruption budget closed
 _log = logging.getLogger(__name__)
 
 
@@ -58,10 +62,15 @@ class Executor:
     record: Record
     heirs: Heirs
     evictions: Evictions
+    admission: Admission
     seen: Snapshot
     present_nodes: Callable[[], Mapping[str, NodeState]]  # raises if this operator may not act
     refusals: dict[str, CurveError] = field(default_factory=dict)
     stopped: list[Stop] = field(default_factory=list)
+    held: dict[str, str] = field(
+        default_factory=dict
+    )  # why its servers may not stop, by StatefulSet
+    _workloads: dict[str, Json] = field(default_factory=dict)
 
     def execute(self, planned: Plan) -> None:
         for step in planned.steps:
@@ -90,7 +99,9 @@ class Executor:
     def _stop(self, stop: Stop, evictable: Set[str]) -> None:
         if stop.serving:
             holder = leader.ROLLOUT if stop.subject == plan.ROLLOUT else leader.DRAIN
-            self._take_turn(holder, stop.serving, evictable)
+            self._take_turn(holder, stop.serving, evictable, stop.freed)
+        elif stop.subject == plan.ROLLOUT:  # A server that is down may still come up in its Pod.
+            self._check_return(stop.freed)
         self._check_unchanged(self.seen.places if stop.serving else stop.freed, stop.freed)
         for step in stop.steps:
             self._take(step)
@@ -101,8 +112,12 @@ class Executor:
             self._check_unchanged([place for place in self.seen.places if place not in places])
             self.evictions.allow(planned.evictable | {place.name for place in places})
 
+        def check_each_return() -> None:
+            for place in self.seen.places:
+                self._check_return([place])
+
         with contextlib.suppress(CurveError):
-            if planned.may_open:
+            if planned.may_open and self._attempt(_BUDGET, check_each_return):
                 self.metaservers.take_turn(leader.DRAIN, set(), set())
                 self.evictions.allow(set(), any_one=True)
                 self.metaservers.end_turn(leader.DRAIN)
@@ -113,7 +128,24 @@ class Executor:
                 if self.seen.leader:
                     self.metaservers.end_turn(leader.DRAIN)
 
-    def _take_turn(self, holder: str, places: Sequence[Place], evictable: Set[str]) -> None:
+    def _check_return(self, places: Sequence[Place], freed: Sequence[Place] = ()) -> None:
+        """Raises unless Kubernetes would create these servers' next Pods, once the present ones and
+        those of `freed` have ended.
+        """
+        names = [place.set_name for place in places if place.set_name in self.seen.sets]
+        for name in set(names) - self._workloads.keys():
+            self._workloads[name] = self.seen.sets[name].to_dict()
+        ending = {place.name: place.pod for place in (*places, *freed) if place.pod}
+        if cause := self.admission.refusal([self._workloads[n] for n in names], ending.values()):
+            listed = ", ".join(place.name for place in places)
+            text = f"{listed} may not stop, because Kubernetes would refuse a new Pod: {cause}"
+            self.held.setdefault(names[0], text)
+            raise ConflictError(text, REMEDY)
+
+    def _take_turn(
+        self, holder: str, places: Sequence[Place], evictable: Set[str], freed: Sequence[Place] = ()
+    ) -> None:
+        self._check_return(places, freed)
         self.evictions.allow(evictable | (self.evictions.exempt & {each.name for each in places}))
         away = (each for each in self.seen.places if not each.has_started and each not in places)
         self.metaservers.take_turn(holder, self._servers_in(places), self._servers_in(away))

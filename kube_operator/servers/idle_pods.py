@@ -14,6 +14,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from lightkube import ApiError
 from lightkube.models import core_v1 as core
@@ -32,6 +33,7 @@ from kube_operator.servers.snapshot import Snapshot
 _GUARD = "drain-guard"
 _PLACEHOLDER = "-placeholder"  # the end of its name, and of its component
 _MORE_THAN_ALL_NODES = 100_000
+_GUARD_RESOURCES = {"requests": {"cpu": "1m", "memory": "8Mi"}}  # for the values of an older chart
 
 
 def _of_component(pods: Sequence[Pod], ending: str) -> dict[str, Pod]:
@@ -53,6 +55,7 @@ class IdlePods:
     release: Release
     owner_name: str  # of a ConfigMap of the chart, so that an uninstall deletes them
     seen: Snapshot
+    guard_resources: Mapping[str, Any] | None
 
     def keep_guards(self, nodes: Mapping[str, Place]) -> dict[str, ApiError]:
         """Returns by node why Kubernetes has refused a guard."""
@@ -83,7 +86,8 @@ class IdlePods:
             if name in found:
                 continue
             server = seen.spec_of(place)
-            idle = _idle_spec([_GUARD], server)
+            resources = core.ResourceRequirements(**(self.guard_resources or _GUARD_RESOURCES))
+            idle = _idle_spec([_GUARD], server, resources)
             idle.nodeName, idle.priorityClassName = place.node, server.priorityClassName
             if error := self._create(name, _GUARD, idle):
                 refusals[place.node] = error
@@ -126,9 +130,8 @@ class IdlePods:
         """It has no priority class, so it displaces no Pod. It has no anti-affinity either: that
         would bar a server from its node, and the scheduler would not look again for five minutes.
         """
-        spec = _idle_spec([f"{kind}-{number}" for number in range(count)], server)
-        for container in spec.containers:
-            container.resources = server.containers[0].resources
+        names = [f"{kind}-{number}" for number in range(count)]
+        spec = _idle_spec(names, server, server.containers[0].resources)
         spec.tolerations = [t for t in server.tolerations or () if t.key not in PRESSURE_TAINTS]
         spec.nodeSelector = server.nodeSelector
         spec.affinity = core.Affinity(server.affinity.nodeAffinity if server.affinity else None)
@@ -146,7 +149,9 @@ class IdlePods:
         return spec
 
 
-def _idle_spec(names: Sequence[str], server: core.PodSpec) -> core.PodSpec:
+def _idle_spec(
+    names: Sequence[str], server: core.PodSpec, resources: core.ResourceRequirements | None
+) -> core.PodSpec:
     """It tolerates no more than the server: Karpenter ignores a Pod that tolerates its taint."""
     containers = [
         core.Container(
@@ -154,7 +159,7 @@ def _idle_spec(names: Sequence[str], server: core.PodSpec) -> core.PodSpec:
             image=server.containers[0].image,
             imagePullPolicy=server.containers[0].imagePullPolicy,
             command=["sleep", "infinity"],
-            resources=core.ResourceRequirements(requests={"cpu": "1m", "memory": "8Mi"}),
+            resources=resources,
             securityContext=core.SecurityContext(
                 allowPrivilegeEscalation=False, capabilities=core.Capabilities(drop=["ALL"])
             ),

@@ -8,13 +8,17 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
+from typing import Any
 
 from curve_py.base import clock
 from curve_py.base.types import uuid_text
 from curve_py.errors import ConflictError, CurveError
 from curve_py.proto import health_pb2 as pb
+from curve_py.rules.health.findings import Finding
 from curve_py.rules.stopping import stragglers
+from kube_operator.admission import Admission, pod_refused
 from kube_operator.founding import HAS_LOG, Record, ask_token
+from kube_operator.missing_pods import refused_workloads
 from kube_operator.node_life import Life, NodeState, life_of
 from kube_operator.places import GROWTH, STORE, Place, places_of
 from kube_operator.release import Release
@@ -38,17 +42,31 @@ class Keeper:
     budget: str
     replace_after_seconds: float | None
     present_nodes: Callable[[], Mapping[str, NodeState]]  # raises if this operator may not act
+    guard_resources: Mapping[str, Any] | None = None
     seen: Snapshot = field(default_factory=lambda: Snapshot((), {}, {}))
     plan: Plan = field(default_factory=Plan)
     _refusals: Mapping[str, CurveError] = field(default_factory=dict)
     _restarted: Mapping[str, float] = field(default_factory=dict)  # the rollout's latest Pods
     _is_rolled_out: bool = False
+    # Sentences by workload: why a Pod is missing, and why a server could not return after a stop.
+    _missing: Mapping[str, str] = field(default_factory=dict)
+    _held: Mapping[str, str] = field(default_factory=dict)
 
     def tend(self, nodes: Mapping[str, NodeState], *, is_formed: bool, expects_node: bool) -> str:
         """Returns what the operator's readiness still waits for, or nothing."""
+        waiting = self._plan_and_execute(nodes, is_formed, expects_node)
+        self._missing = refused_workloads(self.release)
+        return " ".join([waiting, *self._missing.values()]) if waiting else ""
+
+    def refused_pods(self) -> list[Finding]:
+        return [pod_refused(name, text) for name, text in {**self._held, **self._missing}.items()]
+
+    def _plan_and_execute(
+        self, nodes: Mapping[str, NodeState], is_formed: bool, expects_node: bool
+    ) -> str:
         seen = replace(self._observe(nodes, is_formed), expects_node=expects_node)
         self.seen, self.plan = seen, make_plan(seen, self.plan.since, clock.monotonic())
-        idle_pods = IdlePods(self.release, self.budget, seen)
+        idle_pods = IdlePods(self.release, self.budget, seen, self.guard_resources)
         refused = idle_pods.keep_guards(self.plan.guards)
         idle_pods.keep_placeholders(self.plan.homeless)
         executor = Executor(
@@ -57,11 +75,12 @@ class Keeper:
             self.record,
             Heirs(self.release, seen, self.budget),
             Evictions(self.release, self.budget, seen.places),
+            Admission(self.release),
             seen,
             self.present_nodes,
             {node: ConflictError(f"{error}.") for node, error in refused.items()},
         )
-        self._refusals = executor.refusals
+        self._refusals, self._held = executor.refusals, executor.held
         executor.execute(self.plan)
         if self._is_rolled_out and (not seen.is_applied or outdated_places(seen)):
             self._is_rolled_out = False
@@ -143,6 +162,8 @@ class Keeper:
             at = self._restarted.get(place.name)
             if at and clock.monotonic() < at + STALL_SECONDS:  # later it needs a person
                 pod.restart = "has restarted this server in its turn, and goes on once it is up"
+            if not place.pod and (cause := self._missing.get(place.set_name)):
+                pod.restart = f"waits until `pod_refused` is resolved. {cause}"
             if GROWTH in place.pod_notes:
                 pod.growth = "restarts this chunkserver in its turn, once its claim has grown"
             pods.append(pod)

@@ -640,7 +640,9 @@ def test_only_servers_name_the_keyring_and_all_other_pods_log_in():
     }
     accounts = json.loads(settings["CURVE_KUBERNETES_ACCOUNTS"])
     roles = {}
-    assert "secret" not in json.dumps(found.pop("curve-preflight"))
+    preflight = found.pop("curve-preflight")
+    preflight["containers"][0].pop("args")  # They describe the other Pods.
+    assert "secret" not in json.dumps(preflight)
     for name, pod in found.items():
         assert "curve-secret" not in json.dumps(pod["volumes"]), name
         if "curve-keyring" not in json.dumps(pod):
@@ -660,6 +662,7 @@ def test_helm_waits_for_the_operator():
 def test_a_change_of_security_restarts_only_the_operator():
     security = {"strict": True, "dataTls": True, "caSecret": "ca", "secretRotation": 20270101}
     before, after = pods(render(GATEWAYS)), pods(render(GATEWAYS | {"security": security}))
+    del before["curve-preflight"]  # a Job that describes the other Pods
     assert [name for name in before if before[name] != after[name]] == ["curve-operator"]
     old, new = (set(each["curve-operator"]["containers"][0]["args"]) for each in (before, after))
     assert new - old > {"--strict", "--data-tls", "--ca-secret=ca", "--secret-rotation=20270101"}

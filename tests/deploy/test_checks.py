@@ -1,5 +1,6 @@
 """What the chart renders for the checks of nodes, and for the platforms' peculiarities."""
 
+import json
 import os
 import re
 import subprocess
@@ -144,3 +145,33 @@ def test_the_agent_tries_to_load_only_the_module_that_it_would_choose(kernel, ki
     said = subprocess.check_output(command, env={"PATH": os.defpath}, text=True)
     assert re.findall(r"modprobe (.*)", said) == modules
     assert f"--device-type {kind}" in said
+
+
+def flag_values(pod, flag):
+    """As the program gets them. Kubernetes turns $$ into $."""
+    given = (each.partition("=") for each in pod["containers"][0]["args"])
+    return [json.loads(value.replace("$$", "$")) for name, _, value in given if name == flag]
+
+
+def test_the_check_gets_the_real_pod_of_every_workload():
+    installed = pods(render(GATEWAYS))
+    tried = flag_values(installed.pop("curve-preflight"), "--workload")
+    specs = [each["spec"]["template"]["spec"] for each in tried]
+    assert len(specs) == len(installed)
+    assert all(each in specs for each in installed.values())
+
+
+def test_every_container_gets_its_resources_from_the_values():
+    limits = {"limits": {"memory": "7Gi"}}
+    values = {
+        group: {key: limits for key in defaults if key.lower().endswith("resources")}
+        for group, defaults in yaml.safe_load((CHART / "values.yaml").read_text()).items()
+        if isinstance(defaults, dict)
+    }
+    values["gateways"] |= GATEWAYS["gateways"]
+    objects = render(values)
+    specs = [*pods(objects).values(), plan_of(objects).pod]
+    containers = [c for each in specs for c in each["containers"] + each.get("initContainers", [])]
+    resources = [each["resources"] for each in containers]
+    resources += flag_values(pods(objects)["curve-operator"], "--guard-resources")
+    assert [each["limits"] for each in resources] == [limits["limits"]] * (len(containers) + 1)

@@ -166,6 +166,10 @@ CODES: dict[str, tuple[Severity, str]] = {
         "Copysets have fewer healthy replicas than their pool wants, or no leader.",
     ),
     "recovery_stalled": (_WARN, "Replicas should move, and cannot or make no progress."),
+    "pod_refused": (
+        _WARN,
+        "Kubernetes refuses a Pod of the chart, or would refuse a server's next one.",
+    ),
     "node_replacement_waits": (
         _WARN,
         "The servers of a Kubernetes node that is gone or about to go cannot be replaced yet.",

@@ -181,9 +181,15 @@ operator:
   replaceAfterSeconds: 300
   # Priority class of the operator, and of the Job that creates the pool.
   priorityClassName: system-cluster-critical
-  # Resources of the operator and of that Job.
+  # Resources of the operator and of the chart's Jobs.
   resources:
     requests: { cpu: 20m, memory: 128Mi }
+  # Resources of each container that checks a node. With requests, a full node cannot be checked.
+  checkResources:
+    requests: { cpu: "0", memory: "0" }
+  # Resources of each drain guard.
+  guardResources:
+    requests: { cpu: 1m, memory: 8Mi }
   # Nodes that may run the operator and that Job.
   nodeSelector: {}
   # Tolerations of the operator and of that Job. Empty: those of the metaservers.
@@ -235,7 +241,7 @@ csi:
   # Resources of the controller.
   controllerResources:
     requests: { cpu: 10m, memory: 128Mi }
-  # Resources of each sidecar.
+  # Resources of each sidecar, and of the init container `first-login`.
   sidecarResources:
     requests: { cpu: 5m, memory: 32Mi }
   sidecars:

@@ -28,11 +28,11 @@ def test_a_refusal_deletes_its_unfinished_checks_and_earlier_attempts(monkeypatc
     def listed(kind, labels=(), **_):
         return [] if kind is not Pod else checks if "curve.storage/check-for" in labels else pods
 
-    api = Mock(list=listed)
+    api = Mock(list=listed, create=lambda pod, **_: pod)
     monkeypatch.setattr(Release, "nodes", lambda _: {"a": NodeState()})
     monkeypatch.setattr(NodeChecks, "tend", lambda *_: {})  # No check finishes.
     monkeypatch.setattr("kube_operator.preflight._SECONDS_MAX", 0)
     plan = Plan("x", {"containers": []}, [Need("metaservers", "servers", 3, PodSpec([]), True)])
     with pytest.raises(ConfigError, match="need 3"):
-        preflight(Release(api, "storage", "curve", "", 0), plan, "own", [], True)
+        preflight(Release(api, "storage", "curve", "", 0), plan, "own", [], True, [])
     assert [call.args[1] for call in api.delete.call_args_list] == ["earlier", "stuck"]

@@ -101,7 +101,7 @@ containers:
   - name: {{ $role }}
     {{- include "curve.ownContainer" $ | nindent 4 }}
     command: [curve-operator, check-node, {{ $role }}, --report-file=/dev/termination-log]
-    resources: { requests: { cpu: "0", memory: "0" } }   # A full node must be checked too.
+    resources: {{ $.Values.operator.checkResources | default (dict "requests" (dict "cpu" "0" "memory" "0")) | toJson }}
     {{- if eq $role "servers" }}
     securityContext:
       allowPrivilegeEscalation: false

@@ -38,8 +38,8 @@ half way through an upgrade. Templates here take a dict with `root` and `compone
 {{- $found -}}
 {{- end -}}
 
-{{/* The kubelet creates a host directory as root, and applies no fsGroup to it. Also takes `user`, `volume`, and
-     `mayFail` for a volume that may not let its owner change. */}}
+{{/* The kubelet creates a host directory as root, and applies no fsGroup to it. Also takes `user`, `volume`, the
+     server's `resources` as YAML, and `mayFail` for a volume that may not let its owner change. */}}
 {{- define "curve.ownDirectory" -}}
 initContainers:
   - name: own-directory
@@ -51,6 +51,7 @@ initContainers:
       allowPrivilegeEscalation: false
       readOnlyRootFilesystem: true
       capabilities: { drop: [ALL], add: [CHOWN, DAC_OVERRIDE, FOWNER] }
+    resources: {{- .resources | nindent 6 }}
     volumeMounts:
       - { name: {{ .volume }}, mountPath: /data }
 {{- end -}}

@@ -125,7 +125,7 @@ spec:
       {{- include "curve.scheduling" (dict "priorityClassName" $.Values.chunkserver.priorityClassName "nodeSelector" $nodeSelector "tolerations" $.Values.chunkserver.tolerations) | nindent 6 }}
       {{- include "curve.imagePullSecrets" $ | nindent 6 }}
       {{- /* Many local classes apply no fsGroup, and besideClients may have changed the user. */}}
-      {{- include "curve.ownDirectory" (dict "root" $ "user" (empty $besideClients | ternary 7100 0) "volume" $filesVolume "mayFail" (not $onHost)) | nindent 6 }}
+      {{- include "curve.ownDirectory" (dict "root" $ "user" (empty $besideClients | ternary 7100 0) "volume" $filesVolume "resources" (include "curve.chunkserverResources" $) "mayFail" (not $onHost)) | nindent 6 }}
       containers:
         - name: chunkserver
           {{- include "curve.ownContainer" $ | nindent 10 }}

@@ -93,7 +93,7 @@ spec:
       {{- include "curve.scheduling" .Values.metaserver | nindent 6 }}
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       {{- if $onHost }}
-      {{- include "curve.ownDirectory" (dict "root" . "user" 7100 "volume" "data") | nindent 6 }}
+      {{- include "curve.ownDirectory" (dict "root" . "user" 7100 "volume" "data" "resources" (include "curve.serverResources" (dict "root" . "resources" .Values.metaserver.resources))) | nindent 6 }}
       {{- end }}
       containers:
         - name: metaserver

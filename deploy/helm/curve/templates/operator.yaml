@@ -108,6 +108,9 @@ spec:
             - --metaserver-ids=$(OPERATOR_METASERVER_IDS)
             {{- include "curve.checkFlags" . | nindent 12 }}
             - --budget={{ $name }}-servers
+            {{- with $operator.guardResources }}
+            - {{ print "--guard-resources=" (toJson .) | quote }}
+            {{- end }}
             {{- with include "curve.uninstallGuard" . }}
             - --uninstall-guard={{ . }}
             {{- end }}
@@ -198,7 +201,8 @@ rules:
   - { apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-servers], verbs: [get] }
   - { apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create] }
   - { apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [{{ $name }}-servers], verbs: [get, update] }
-  - { apiGroups: [apps], resources: [statefulsets, replicasets], verbs: [list] }
+  - { apiGroups: [""], resources: [limitranges, resourcequotas], verbs: [list] }
+  - { apiGroups: [apps], resources: [statefulsets, replicasets, deployments, daemonsets], verbs: [list] }
   - { apiGroups: [apps], resources: [statefulsets/scale, replicasets/scale], verbs: [get, patch] }
   - { apiGroups: [""], resources: [configmaps, secrets], verbs: [create] }
   # Kubernetes may ask for `delete` from a client that adds owners to an object.

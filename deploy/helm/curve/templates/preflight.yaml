@@ -1,10 +1,11 @@
 {{- $name := printf "%s-preflight" (include "curve.name" .) -}}
 {{- $isNew := include "curve.isNew" . -}}
 {{- if and $isNew (not .Values.acceptLocalDisks) }}{{ include "curve.refuseManagedNodes" . }}{{ end -}}
+{{- if $isNew }}{{ include "curve.refuseOwnPod" . }}{{ end -}}
 {{- if and $isNew (include "curve.checksNodes" .) }}
 {{- /* The command that follows a refused installation is an upgrade. */}}
 {{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
-# Checks the nodes before anything is installed. It has no privilege and no priority class, so that it can
+# Checks the Pods and the nodes before anything is installed. It has no privilege and no priority class, so that it can
 # run where those are forbidden, and say so.
 apiVersion: batch/v1
 kind: Job
@@ -49,6 +50,7 @@ spec:
             {{- end }}
             {{- end }}
             {{- include "curve.checkFlags" . | nindent 12 }}
+            {{- include "curve.workloadFlags" . | nindent 12 }}
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -74,7 +76,7 @@ kind: Role
 metadata: {{- toYaml $inNamespace | nindent 2 }}
 rules:
   - { apiGroups: [""], resources: [pods], verbs: [list, create, delete] }
-  - { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list] }
+  - { apiGroups: [""], resources: [persistentvolumeclaims, limitranges, resourcequotas], verbs: [list] }
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

@@ -208,6 +208,7 @@ def _no_fault_sets_it_up(truth: Truth, finding: Finding) -> bool:
     "flatten_waiting",
     *("mirror_split", "mirror_stopped", "mirror_failing", "mirror_unknown", "mirror_incomplete"),
     *("mirror_backups_missing", "mirror_lagging", "node_replacement_waits", "node_unfit"),
+    "pod_refused",
     *("data_on_managed_nodes", "declaration_not_applied", "mount_broken"),
     *("metaservers_lost", "server_pod_down", "node_cannot_mount", "file_system_damaged"),
 )

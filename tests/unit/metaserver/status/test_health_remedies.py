@@ -105,6 +105,7 @@ def troubled_servers():
         "node_cannot_mount",
         "metaservers_lost",
         "server_pod_down",
+        "pod_refused",
         "declaration_not_applied",
     ):
         status.operator_report.findings.append(finding_message(reported(code, "n", "", do(wait()))))

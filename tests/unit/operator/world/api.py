@@ -59,6 +59,7 @@ class Api:
     def __init__(self, objects, before=lambda: None, on_deletion=lambda pod: None):
         self._objects, self._before, self._on_deletion = objects, before, on_deletion
         self.writes = []
+        self.pod_refusal = ""  # the answer to dry runs
 
     def _find(self, kind, name):
         self._before()
@@ -75,8 +76,12 @@ class Api:
         items = self._objects[kind.__name__].values()
         return [kind.from_dict(each) for each in items if exact <= labels_of(each).items()]
 
-    def create(self, item):
+    def create(self, item, dry_run=False):
         self._before()
+        if dry_run:
+            if self.pod_refusal:
+                raise refusal(403, self.pod_refusal)
+            return item
         kind, made = type(item).__name__, copy.deepcopy(item.to_dict())
         name = made["metadata"]["name"]
         if kind == "Binding":
@@ -86,6 +91,7 @@ class Api:
         else:
             self._objects.add(kind, merged(made, {"status": {"phase": "Pending"}}))
         self.writes.append(("create", kind, name))
+        return item
 
     def patch(self, kind, name, patch, **_):
         uid = self._find(kind, name)["metadata"]["uid"]
