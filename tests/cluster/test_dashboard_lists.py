@@ -202,7 +202,7 @@ def test_a_key_learns_that_it_cannot_list_a_repository_and_that_it_was_revoked(
         expect(card(page, "Backups")).not_to_contain_text("central")
         root.keys().revoke("tenant")
         expect(page.get_by_role("heading", level=1)).to_have_text("Sign in to Curve")
-        expect(page.get_by_role("alert")).to_contain_text("The key 'tenant' was revoked.")
+        expect(page.get_by_role("alert")).to_contain_text("its key or secret was revoked")
     root.policies().delete("all")
 
 

@@ -21,7 +21,6 @@ from metaserver.service.acting_key import acting_key
 
 BODY_BYTES_MAX = 64 * 1024
 _HEALTH = "/api/v1/health"  # it answers also without a leader
-_NEW_KEY = f"Use another key, or get one with `curve key create`. {NEW_TOKEN}"
 _HEADERS = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; "
     "img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; "
@@ -79,8 +78,7 @@ class Guard:
             token = _token_of(Headers(scope=scope))
             if name := claimed_key(token):
                 key = await self._key(name, needs_leader=scope["path"] != _HEALTH)
-                if key and not key.public_keys:
-                    raise UnauthenticatedError(f"The key '{name}' was revoked.", _NEW_KEY)
+                # A revoked key proves nothing any more, so it gets the answer of an unknown one.
                 user = check_key_token(key.public_keys if key else (), token)
             else:
                 user = check_token(self._backend.credential.keyring().secrets, token)
