@@ -5,6 +5,9 @@ const unsettled = new Map();
 
 const newKey = () => crypto.getRandomValues(new Uint32Array(4)).join("-");
 
+// The cluster remembers a refusal too, and would repeat it for the same key after its cause is gone.
+const isRefusal = ({ status }) => (status >= 400 && status < 500) || [501, 507].includes(status);
+
 /**
  * @template T
  * @param {unknown[]} change Everything that tells it from another one.
@@ -18,7 +21,7 @@ export async function once(change, send) {
     unsettled.delete(text);
     return answer;
   } catch (error) {
-    if (error.status >= 400 && error.status < 500) unsettled.delete(text);
+    if (isRefusal(error)) unsettled.delete(text);
     throw error;
   }
 }
