@@ -7,7 +7,7 @@ condition that the data is lost. Pure, any thread.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Sequence, Set
 
 from lightkube.resources.core_v1 import Pod
 
@@ -32,7 +32,8 @@ def explained(
     metaserver when most are lost, because that needs a majority.
     """
     losses = {p.name: loss for p in seen.places if p.is_metaserver and (loss := _loss(seen, p))}
-    pods = list(_pod_findings(seen, plans, namespace))
+    refused = {each.subject for each in findings if each.code == "pod_refused"}
+    pods = list(_pod_findings(seen, plans, refused, namespace))
     if 2 * len(losses) < seen.metaserver_count:
         named = {each.subject for each in findings}
         single = [_one_lost(name, loss) for name, loss in losses.items() if name not in named]
@@ -81,12 +82,17 @@ def _one_lost(name: str, loss: str) -> Finding:
     )
 
 
-def _pod_findings(seen: Snapshot, plans: Sequence[ServerPod], namespace: str) -> Iterator[Finding]:
+def _pod_findings(
+    seen: Snapshot, plans: Sequence[ServerPod], refused: Set[str], namespace: str
+) -> Iterator[Finding]:
+    """`refused` has the StatefulSets whose missing Pods another finding explains."""
     pods = {name_of(pod): pod for pod in seen.pods}
     notes = {each.name: each.replacement or each.restart for each in plans}
     for name in sorted(pod_names(seen.sets.values()) - {each.name for each in seen.vacant}):
         if name not in pods:
-            obstacle, shown = "does not exist.", ["statefulset", name.rpartition("-")[0]]
+            if (set_name := name.rpartition("-")[0]) in refused:
+                continue
+            obstacle, shown = "does not exist.", ["statefulset", set_name]
         elif obstacle := _obstacle(seen, pods[name]):
             shown = ["pod", name]
         else:

@@ -1,11 +1,15 @@
 """No server stops while Kubernetes would refuse its next Pod, and all go on afterwards."""
 
+from dataclasses import replace
+
 import pytest
 from unit.operator.world import events
 from unit.operator.world.kubernetes import SERVERS, is_ready, kind_of
 from unit.operator.world.world import Setting, World
 
 from curve_py.base import clock
+from kube_operator.admission import pod_refused
+from kube_operator.outage import explained
 
 
 def rollout(world):
@@ -48,3 +52,20 @@ def test_a_stop_waits_for_the_policy(plot, setting, monkeypatch):
     world.settle()
     assert not serving() >= before
     assert not world.keeper.refused_pods()
+
+
+def test_without_a_leader_one_finding_explains_a_missing_pod(monkeypatch):
+    world = World(Setting(), 0)
+    monkeypatch.setattr(clock, "source", world)
+    world.begin()
+    seen = world.keeper.seen
+    gone = next(place for place in seen.places if place.is_metaserver)
+    seen = replace(seen, leader=None, pods=[p for p in seen.pods if p.metadata.name != gone.name])
+
+    def codes(*refused):
+        findings = [pod_refused(name, "Denied.") for name in refused]
+        return [each.code for each in explained(seen, findings, [], "curve")]
+
+    assert codes() == ["server_pod_down"]
+    assert codes(gone.set_name) == ["pod_refused"]
+    assert codes("another") == ["pod_refused", "server_pod_down"]
