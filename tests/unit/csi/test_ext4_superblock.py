@@ -112,3 +112,11 @@ def test_nothing_is_guessed(make, options, lost_bytes):
     assert ext4_superblock.is_beyond_repair(str(image))
     assert checkers.repair(str(image), "ext4").failure
     assert image.read_bytes() == before
+
+
+def test_a_healthy_ext4_without_checksums_is_left_alone(make):
+    image = make(16, "-O", "^metadata_csum")
+    before = image.read_bytes()
+    assert not ext4_superblock.rebuild_if_lost(str(image))
+    assert not ext4_superblock.is_beyond_repair(str(image))
+    assert image.read_bytes() == before
