@@ -37,10 +37,13 @@ def check_may_direct(directory: ClusterDirectory, volume: str, node_id: str = ""
     scope = f"{key.role} {key.subject}".strip()
     if key.pool:
         scope += f" in pool '{key.pool}'"
+    remedy = "Check the volume's name, and use an admin's key for its pool."
+    if key.role == Role.NODE:
+        remedy = "Run the command on that node, whose agent has this key. Or use an admin's key."
     raise ForbiddenError(
         f"The key '{key.name}' ({scope}) may not attach or detach '{volume}' through a process "
         "that has another key.",
-        "Check the volume's name, and use an admin's key for its pool.",
+        remedy,
     )
 
 

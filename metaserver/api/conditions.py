@@ -52,7 +52,8 @@ def assigned(state: MetaState, key: KeyRecord, request: Any) -> None:
             Reason.NOT_FOUND,
             f"The volume is not published to {key.role} {key.subject}.",
             command_text(
-                "Run `curve volume publish {} --node {}` with a provisioner's key.",
+                "To use it on that node, run `curve volume publish {} --node {}` with a "
+                "provisioner's key. To manage it, use such a key yourself.",
                 getattr(request, "name", "") or "NAME",  # an id must not reveal the name
                 key.subject,
             ),

@@ -117,7 +117,8 @@ def check_writer(state: MetaState, key: KeyRecord, order: Any) -> None:
     """For a key that is bound to a node."""
     for volume in named_volumes(state, order) if key.subject else ():
         if not granted_modes(state, key, volume) - {AttachMode.READ_ONLY}:
-            forbid(key, "change a volume that is not published to its node for writing")
+            what = "change a volume that is not published to its node for writing"
+            forbid(key, what, "Use a provisioner's key, or publish it for writing with one.")
 
 
 def named_attachment(state: MetaState, order: Any) -> Attachment | None:

@@ -31,9 +31,9 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Take a volume away from the Kubernetes nodes that it is published to.
+    """Take a volume away from the nodes that it is published to.
 
-    Kubernetes normally does this. Use it for a node that Kubernetes has forgotten.
+    Kubernetes does this for its own nodes, unless it has forgotten one.
     """
     gone = {"unpublished": name, "nodes": []}
     with Cluster.connect(dir) as cluster, repeat.unless_gone(Output(json), gone):

@@ -138,7 +138,7 @@ def need_node(state: MetaState, node_id: str) -> Node:
         keys = state.keys.values()
         if any(k.role is Role.NODE and k.subject == node_id and k.public_keys for k in keys):
             return Node(node_id, zone="", registered_at_ms=0)
-        remedy = "A node needs a key with the role node: see `curve key list`."
+        remedy = "Check its name. Admit a new node with `curve join-token --node`."
         if state.nodes or not keys:
             remedy += " A node of Kubernetes registers when its CSI driver starts."
         raise RefusedError(Reason.NOT_FOUND, f"There is no node '{node_id}'.", remedy)
