@@ -137,3 +137,12 @@ METADATA_STAMP_BYTES = 56
 def metadata_record_bytes(payload_bytes: int) -> int:
     """What one write of the metadata's copy takes in a store: whole sectors, with its header."""
     return -(-(44 + METADATA_STAMP_BYTES + payload_bytes) // SECTOR_BYTES) * SECTOR_BYTES
+
+
+def name_prefix(name: str) -> str:
+    """The name of the project that would own this name: "shop" for shop.db and shop.db@monday.
+
+    It is empty for a name without a dot, and for the names of Curve's own records.
+    """
+    prefix, dot, _ = name.partition(".")
+    return prefix if dot and "@" not in prefix else ""

@@ -28,7 +28,7 @@ from curve_py.proto import transfer_pb2 as curve__py_dot_proto_dot_transfer__pb2
 from curve_py.proto import try_limit_pb2 as curve__py_dot_proto_dot_try__limit__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19\x63urve_py/proto/keys.proto\x12\x08\x63urve.v1\x1a\x1b\x63urve_py/proto/common.proto\x1a\x1a\x63urve_py/proto/event.proto\x1a\x1d\x63urve_py/proto/transfer.proto\x1a\x1e\x63urve_py/proto/try_limit.proto\"\xc3\x01\n\x07KeyInfo\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0c\n\x04role\x18\x02 \x01(\t\x12\x0c\n\x04pool\x18\x03 \x01(\t\x12\x0f\n\x07subject\x18\x04 \x01(\t\x12\x15\n\rcreated_at_ms\x18\x05 \x01(\x03\x12\x15\n\rrevoked_at_ms\x18\x06 \x01(\x03\x12\'\n\x07\x62\x61\x63kups\x18\x07 \x01(\x0b\x32\x16.curve.v1.BackupOrders\x12\x15\n\rexpires_at_ms\x18\x08 \x01(\x03\x12\x0f\n\x07made_by\x18\t \x01(\t\"\x99\x01\n\x10\x43reateKeyRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0c\n\x04role\x18\x03 \x01(\t\x12\x0c\n\x04pool\x18\x04 \x01(\t\x12\x0f\n\x07subject\x18\x05 \x01(\t\x12\x12\n\npublic_key\x18\x06 \x01(\x0c\x12\r\n\x05\x65nrol\x18\x07 \x01(\x08\"N\n\x0fListKeysRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x12\n\nafter_name\x18\x02 \x01(\t\"8\n\x07KeyList\x12\x1f\n\x04keys\x18\x01 \x03(\x0b\x32\x11.curve.v1.KeyInfo\x12\x0c\n\x04more\x18\x02 \x01(\x08\"h\n\x10RevokeKeyRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06\x66orget\x18\x03 \x01(\x08\x12\r\n\x05\x61\x64opt\x18\x04 \x01(\x08\"\x83\x01\n\x13\x41\x64optBackupsRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x13\n\x0bvolume_name\x18\x02 \x01(\t\x12\x0b\n\x03key\x18\x03 \x01(\t\x12\x10\n\x08metadata\x18\x04 \x01(\x08\x12\x0f\n\x07unowned\x18\x05 \x01(\x08\";\n\x10GetOwnKeyRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\"_\n\x14RecordRefusalRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x1e\n\x05\x65vent\x18\x02 \x01(\x0b\x32\x0f.curve.v1.Event\"a\n\x0f\x45ndTokenRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0e\n\x06\x64igest\x18\x02 \x01(\x0c\x12\x15\n\rexpires_at_ms\x18\x03 \x01(\x03\x32\xc7\x03\n\nKeyService\x12:\n\tCreateKey\x12\x1a.curve.v1.CreateKeyRequest\x1a\x11.curve.v1.KeyInfo\x12\x38\n\x08ListKeys\x12\x19.curve.v1.ListKeysRequest\x1a\x11.curve.v1.KeyList\x12@\n\tRevokeKey\x12\x1a.curve.v1.RevokeKeyRequest\x1a\x11.curve.v1.KeyInfo\"\x04\xf8\xf2#\x01\x12K\n\x0c\x41\x64optBackups\x12\x1d.curve.v1.AdoptBackupsRequest\x1a\x16.curve.v1.BackupOrders\"\x04\xf8\xf2#\x01\x12:\n\tGetOwnKey\x12\x1a.curve.v1.GetOwnKeyRequest\x1a\x11.curve.v1.KeyInfo\x12\x36\n\x08\x45ndToken\x12\x19.curve.v1.EndTokenRequest\x1a\x0f.curve.v1.Empty\x12@\n\rRecordRefusal\x12\x1e.curve.v1.RecordRefusalRequest\x1a\x0f.curve.v1.Emptyb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19\x63urve_py/proto/keys.proto\x12\x08\x63urve.v1\x1a\x1b\x63urve_py/proto/common.proto\x1a\x1a\x63urve_py/proto/event.proto\x1a\x1d\x63urve_py/proto/transfer.proto\x1a\x1e\x63urve_py/proto/try_limit.proto\"\xd4\x01\n\x07KeyInfo\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0c\n\x04role\x18\x02 \x01(\t\x12\x0c\n\x04pool\x18\x03 \x01(\t\x12\x0f\n\x07subject\x18\x04 \x01(\t\x12\x15\n\rcreated_at_ms\x18\x05 \x01(\x03\x12\x15\n\rrevoked_at_ms\x18\x06 \x01(\x03\x12\'\n\x07\x62\x61\x63kups\x18\x07 \x01(\x0b\x32\x16.curve.v1.BackupOrders\x12\x15\n\rexpires_at_ms\x18\x08 \x01(\x03\x12\x0f\n\x07made_by\x18\t \x01(\t\x12\x0f\n\x07project\x18\n \x01(\t\"\xaa\x01\n\x10\x43reateKeyRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0c\n\x04role\x18\x03 \x01(\t\x12\x0c\n\x04pool\x18\x04 \x01(\t\x12\x0f\n\x07subject\x18\x05 \x01(\t\x12\x12\n\npublic_key\x18\x06 \x01(\x0c\x12\r\n\x05\x65nrol\x18\x07 \x01(\x08\x12\x0f\n\x07project\x18\x08 \x01(\t\"N\n\x0fListKeysRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x12\n\nafter_name\x18\x02 \x01(\t\"8\n\x07KeyList\x12\x1f\n\x04keys\x18\x01 \x03(\x0b\x32\x11.curve.v1.KeyInfo\x12\x0c\n\x04more\x18\x02 \x01(\x08\"h\n\x10RevokeKeyRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06\x66orget\x18\x03 \x01(\x08\x12\r\n\x05\x61\x64opt\x18\x04 \x01(\x08\"\x83\x01\n\x13\x41\x64optBackupsRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x13\n\x0bvolume_name\x18\x02 \x01(\t\x12\x0b\n\x03key\x18\x03 \x01(\t\x12\x10\n\x08metadata\x18\x04 \x01(\x08\x12\x0f\n\x07unowned\x18\x05 \x01(\x08\";\n\x10GetOwnKeyRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\"_\n\x14RecordRefusalRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x1e\n\x05\x65vent\x18\x02 \x01(\x0b\x32\x0f.curve.v1.Event\"a\n\x0f\x45ndTokenRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0e\n\x06\x64igest\x18\x02 \x01(\x0c\x12\x15\n\rexpires_at_ms\x18\x03 \x01(\x03\x32\xc7\x03\n\nKeyService\x12:\n\tCreateKey\x12\x1a.curve.v1.CreateKeyRequest\x1a\x11.curve.v1.KeyInfo\x12\x38\n\x08ListKeys\x12\x19.curve.v1.ListKeysRequest\x1a\x11.curve.v1.KeyList\x12@\n\tRevokeKey\x12\x1a.curve.v1.RevokeKeyRequest\x1a\x11.curve.v1.KeyInfo\"\x04\xf8\xf2#\x01\x12K\n\x0c\x41\x64optBackups\x12\x1d.curve.v1.AdoptBackupsRequest\x1a\x16.curve.v1.BackupOrders\"\x04\xf8\xf2#\x01\x12:\n\tGetOwnKey\x12\x1a.curve.v1.GetOwnKeyRequest\x1a\x11.curve.v1.KeyInfo\x12\x36\n\x08\x45ndToken\x12\x19.curve.v1.EndTokenRequest\x1a\x0f.curve.v1.Empty\x12@\n\rRecordRefusal\x12\x1e.curve.v1.RecordRefusalRequest\x1a\x0f.curve.v1.Emptyb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -40,23 +40,23 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_KEYSERVICE'].methods_by_name['AdoptBackups']._loaded_options = None
   _globals['_KEYSERVICE'].methods_by_name['AdoptBackups']._serialized_options = b'\370\362#\001'
   _globals['_KEYINFO']._serialized_start=160
-  _globals['_KEYINFO']._serialized_end=355
-  _globals['_CREATEKEYREQUEST']._serialized_start=358
-  _globals['_CREATEKEYREQUEST']._serialized_end=511
-  _globals['_LISTKEYSREQUEST']._serialized_start=513
-  _globals['_LISTKEYSREQUEST']._serialized_end=591
-  _globals['_KEYLIST']._serialized_start=593
-  _globals['_KEYLIST']._serialized_end=649
-  _globals['_REVOKEKEYREQUEST']._serialized_start=651
-  _globals['_REVOKEKEYREQUEST']._serialized_end=755
-  _globals['_ADOPTBACKUPSREQUEST']._serialized_start=758
-  _globals['_ADOPTBACKUPSREQUEST']._serialized_end=889
-  _globals['_GETOWNKEYREQUEST']._serialized_start=891
-  _globals['_GETOWNKEYREQUEST']._serialized_end=950
-  _globals['_RECORDREFUSALREQUEST']._serialized_start=952
-  _globals['_RECORDREFUSALREQUEST']._serialized_end=1047
-  _globals['_ENDTOKENREQUEST']._serialized_start=1049
-  _globals['_ENDTOKENREQUEST']._serialized_end=1146
-  _globals['_KEYSERVICE']._serialized_start=1149
-  _globals['_KEYSERVICE']._serialized_end=1604
+  _globals['_KEYINFO']._serialized_end=372
+  _globals['_CREATEKEYREQUEST']._serialized_start=375
+  _globals['_CREATEKEYREQUEST']._serialized_end=545
+  _globals['_LISTKEYSREQUEST']._serialized_start=547
+  _globals['_LISTKEYSREQUEST']._serialized_end=625
+  _globals['_KEYLIST']._serialized_start=627
+  _globals['_KEYLIST']._serialized_end=683
+  _globals['_REVOKEKEYREQUEST']._serialized_start=685
+  _globals['_REVOKEKEYREQUEST']._serialized_end=789
+  _globals['_ADOPTBACKUPSREQUEST']._serialized_start=792
+  _globals['_ADOPTBACKUPSREQUEST']._serialized_end=923
+  _globals['_GETOWNKEYREQUEST']._serialized_start=925
+  _globals['_GETOWNKEYREQUEST']._serialized_end=984
+  _globals['_RECORDREFUSALREQUEST']._serialized_start=986
+  _globals['_RECORDREFUSALREQUEST']._serialized_end=1081
+  _globals['_ENDTOKENREQUEST']._serialized_start=1083
+  _globals['_ENDTOKENREQUEST']._serialized_end=1180
+  _globals['_KEYSERVICE']._serialized_start=1183
+  _globals['_KEYSERVICE']._serialized_end=1638
 # @@protoc_insertion_point(module_scope)

@@ -11,7 +11,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class KeyInfo(_message.Message):
-    __slots__ = ("name", "role", "pool", "subject", "created_at_ms", "revoked_at_ms", "backups", "expires_at_ms", "made_by")
+    __slots__ = ("name", "role", "pool", "subject", "created_at_ms", "revoked_at_ms", "backups", "expires_at_ms", "made_by", "project")
     NAME_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
     POOL_FIELD_NUMBER: _ClassVar[int]
@@ -21,6 +21,7 @@ class KeyInfo(_message.Message):
     BACKUPS_FIELD_NUMBER: _ClassVar[int]
     EXPIRES_AT_MS_FIELD_NUMBER: _ClassVar[int]
     MADE_BY_FIELD_NUMBER: _ClassVar[int]
+    PROJECT_FIELD_NUMBER: _ClassVar[int]
     name: str
     role: str
     pool: str
@@ -30,10 +31,11 @@ class KeyInfo(_message.Message):
     backups: _transfer_pb2.BackupOrders
     expires_at_ms: int
     made_by: str
-    def __init__(self, name: _Optional[str] = ..., role: _Optional[str] = ..., pool: _Optional[str] = ..., subject: _Optional[str] = ..., created_at_ms: _Optional[int] = ..., revoked_at_ms: _Optional[int] = ..., backups: _Optional[_Union[_transfer_pb2.BackupOrders, _Mapping]] = ..., expires_at_ms: _Optional[int] = ..., made_by: _Optional[str] = ...) -> None: ...
+    project: str
+    def __init__(self, name: _Optional[str] = ..., role: _Optional[str] = ..., pool: _Optional[str] = ..., subject: _Optional[str] = ..., created_at_ms: _Optional[int] = ..., revoked_at_ms: _Optional[int] = ..., backups: _Optional[_Union[_transfer_pb2.BackupOrders, _Mapping]] = ..., expires_at_ms: _Optional[int] = ..., made_by: _Optional[str] = ..., project: _Optional[str] = ...) -> None: ...
 
 class CreateKeyRequest(_message.Message):
-    __slots__ = ("header", "name", "role", "pool", "subject", "public_key", "enrol")
+    __slots__ = ("header", "name", "role", "pool", "subject", "public_key", "enrol", "project")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
@@ -41,6 +43,7 @@ class CreateKeyRequest(_message.Message):
     SUBJECT_FIELD_NUMBER: _ClassVar[int]
     PUBLIC_KEY_FIELD_NUMBER: _ClassVar[int]
     ENROL_FIELD_NUMBER: _ClassVar[int]
+    PROJECT_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     role: str
@@ -48,7 +51,8 @@ class CreateKeyRequest(_message.Message):
     subject: str
     public_key: bytes
     enrol: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., role: _Optional[str] = ..., pool: _Optional[str] = ..., subject: _Optional[str] = ..., public_key: _Optional[bytes] = ..., enrol: _Optional[bool] = ...) -> None: ...
+    project: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., role: _Optional[str] = ..., pool: _Optional[str] = ..., subject: _Optional[str] = ..., public_key: _Optional[bytes] = ..., enrol: _Optional[bool] = ..., project: _Optional[str] = ...) -> None: ...
 
 class ListKeysRequest(_message.Message):
     __slots__ = ("header", "after_name")

@@ -7,6 +7,7 @@ from curve_py.proto import host_pb2 as _host_pb2
 from curve_py.proto import mirror_pb2 as _mirror_pb2
 from curve_py.proto import names_pb2 as _names_pb2
 from curve_py.proto import policy_pb2 as _policy_pb2
+from curve_py.proto import project_pb2 as _project_pb2
 from curve_py.proto import qos_pb2 as _qos_pb2
 from curve_py.proto import repository_pb2 as _repository_pb2
 from curve_py.proto import restore_pb2 as _restore_pb2
@@ -889,16 +890,24 @@ class Pool(_message.Message):
     def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., copyset_count: _Optional[int] = ..., replica_count: _Optional[int] = ..., state: _Optional[_Union[PoolState, str]] = ..., created_at_ms: _Optional[int] = ..., volume_count: _Optional[int] = ..., store_ids: _Optional[_Iterable[bytes]] = ..., failure_domain: _Optional[str] = ..., copysets_sharing_server: _Optional[int] = ..., copysets_sharing_zone: _Optional[int] = ..., shared_servers: _Optional[_Iterable[str]] = ..., shared_zones: _Optional[_Iterable[str]] = ..., server_count: _Optional[int] = ..., zone_count: _Optional[int] = ..., auto_grow: _Optional[bool] = ..., copysets_forming: _Optional[int] = ..., advised_copyset_count: _Optional[int] = ..., settings: _Optional[_Union[PoolSettings, _Mapping]] = ..., provisioned_bytes: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., provisionable_bytes: _Optional[int] = ..., trash_count: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., replicas_misplaced: _Optional[int] = ..., replicas_fewest: _Optional[int] = ..., replicas_most: _Optional[int] = ..., locality: _Optional[str] = ..., used_bytes: _Optional[int] = ..., free_bytes: _Optional[int] = ..., disk_free_bytes: _Optional[int] = ...) -> None: ...
 
 class PoolSettings(_message.Message):
-    __slots__ = ("disk_class", "quota_bytes", "overcommit_percent", "trash_seconds")
+    __slots__ = ("disk_class", "quota_bytes", "overcommit_percent", "trash_seconds", "used_quota_bytes", "volume_quota", "default_qos", "max_qos")
     DISK_CLASS_FIELD_NUMBER: _ClassVar[int]
     QUOTA_BYTES_FIELD_NUMBER: _ClassVar[int]
     OVERCOMMIT_PERCENT_FIELD_NUMBER: _ClassVar[int]
     TRASH_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    USED_QUOTA_BYTES_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_QUOTA_FIELD_NUMBER: _ClassVar[int]
+    DEFAULT_QOS_FIELD_NUMBER: _ClassVar[int]
+    MAX_QOS_FIELD_NUMBER: _ClassVar[int]
     disk_class: str
     quota_bytes: int
     overcommit_percent: int
     trash_seconds: int
-    def __init__(self, disk_class: _Optional[str] = ..., quota_bytes: _Optional[int] = ..., overcommit_percent: _Optional[int] = ..., trash_seconds: _Optional[int] = ...) -> None: ...
+    used_quota_bytes: int
+    volume_quota: int
+    default_qos: _qos_pb2.QosLimits
+    max_qos: _qos_pb2.QosLimits
+    def __init__(self, disk_class: _Optional[str] = ..., quota_bytes: _Optional[int] = ..., overcommit_percent: _Optional[int] = ..., trash_seconds: _Optional[int] = ..., used_quota_bytes: _Optional[int] = ..., volume_quota: _Optional[int] = ..., default_qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ..., max_qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ...) -> None: ...
 
 class UpdatePoolRequest(_message.Message):
     __slots__ = ("header", "name", "settings", "replica_count", "failure_domain", "accept_risk", "locality")

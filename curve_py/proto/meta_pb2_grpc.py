@@ -13,6 +13,7 @@ from curve_py.proto import meta_pb2 as curve__py_dot_proto_dot_meta__pb2
 from curve_py.proto import mirror_pb2 as curve__py_dot_proto_dot_mirror__pb2
 from curve_py.proto import names_pb2 as curve__py_dot_proto_dot_names__pb2
 from curve_py.proto import policy_pb2 as curve__py_dot_proto_dot_policy__pb2
+from curve_py.proto import project_pb2 as curve__py_dot_proto_dot_project__pb2
 from curve_py.proto import qos_pb2 as curve__py_dot_proto_dot_qos__pb2
 from curve_py.proto import repository_pb2 as curve__py_dot_proto_dot_repository__pb2
 from curve_py.proto import restore_pb2 as curve__py_dot_proto_dot_restore__pb2
@@ -439,6 +440,26 @@ class MetaServiceStub:
                 '/curve.v1.MetaService/UpdateSchedules',
                 request_serializer=curve__py_dot_proto_dot_snapshot__pb2.UpdateSchedulesRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+                _registered_method=True)
+        self.PutProject = channel.unary_unary(
+                '/curve.v1.MetaService/PutProject',
+                request_serializer=curve__py_dot_proto_dot_project__pb2.PutProjectRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_project__pb2.Project.FromString,
+                _registered_method=True)
+        self.GetProject = channel.unary_unary(
+                '/curve.v1.MetaService/GetProject',
+                request_serializer=curve__py_dot_proto_dot_project__pb2.ProjectRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_project__pb2.Project.FromString,
+                _registered_method=True)
+        self.ListProjects = channel.unary_unary(
+                '/curve.v1.MetaService/ListProjects',
+                request_serializer=curve__py_dot_proto_dot_project__pb2.ListProjectsRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_project__pb2.ProjectList.FromString,
+                _registered_method=True)
+        self.DeleteProject = channel.unary_unary(
+                '/curve.v1.MetaService/DeleteProject',
+                request_serializer=curve__py_dot_proto_dot_project__pb2.ProjectRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
                 _registered_method=True)
         self.PutRepository = channel.unary_unary(
                 '/curve.v1.MetaService/PutRepository',
@@ -1252,6 +1273,31 @@ class MetaServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def PutProject(self, request, context):
+        """Projects (project.proto).
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetProject(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListProjects(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def DeleteProject(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def PutRepository(self, request, context):
         """Named repositories (repository.proto). With the last two calls, a client uses one without getting its secrets.
         """
@@ -2018,6 +2064,26 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.UpdateSchedules,
                     request_deserializer=curve__py_dot_proto_dot_snapshot__pb2.UpdateSchedulesRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
+            ),
+            'PutProject': grpc.unary_unary_rpc_method_handler(
+                    servicer.PutProject,
+                    request_deserializer=curve__py_dot_proto_dot_project__pb2.PutProjectRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_project__pb2.Project.SerializeToString,
+            ),
+            'GetProject': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetProject,
+                    request_deserializer=curve__py_dot_proto_dot_project__pb2.ProjectRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_project__pb2.Project.SerializeToString,
+            ),
+            'ListProjects': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListProjects,
+                    request_deserializer=curve__py_dot_proto_dot_project__pb2.ListProjectsRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_project__pb2.ProjectList.SerializeToString,
+            ),
+            'DeleteProject': grpc.unary_unary_rpc_method_handler(
+                    servicer.DeleteProject,
+                    request_deserializer=curve__py_dot_proto_dot_project__pb2.ProjectRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
             ),
             'PutRepository': grpc.unary_unary_rpc_method_handler(
                     servicer.PutRepository,
@@ -4406,6 +4472,114 @@ class MetaService:
             '/curve.v1.MetaService/UpdateSchedules',
             curve__py_dot_proto_dot_snapshot__pb2.UpdateSchedulesRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def PutProject(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/PutProject',
+            curve__py_dot_proto_dot_project__pb2.PutProjectRequest.SerializeToString,
+            curve__py_dot_proto_dot_project__pb2.Project.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetProject(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/GetProject',
+            curve__py_dot_proto_dot_project__pb2.ProjectRequest.SerializeToString,
+            curve__py_dot_proto_dot_project__pb2.Project.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListProjects(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ListProjects',
+            curve__py_dot_proto_dot_project__pb2.ListProjectsRequest.SerializeToString,
+            curve__py_dot_proto_dot_project__pb2.ProjectList.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def DeleteProject(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/DeleteProject',
+            curve__py_dot_proto_dot_project__pb2.ProjectRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
             options,
             channel_credentials,
             insecure,

@@ -23,7 +23,7 @@ from curve_py.proto.transfer_pb2 import BackupTarget, TransferSecrets
 from metaserver.adapters.sealing import seal
 from metaserver.api.convert import check_reference, volume_message
 from metaserver.domain.command import Command, Condition
-from metaserver.domain.key_scope import ANOTHER_KEY, check_pool, forbid
+from metaserver.domain.key_scope import ANOTHER_KEY, check_scope, forbid
 from metaserver.domain.repositories import backup_key, need_repository
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING, TOUCHES, Touches
@@ -104,7 +104,7 @@ def _weakest_key(grant: Grant) -> str:
 def check_call(state: MetaState, key: KeyRecord, method: str, request: Any) -> None:
     """Raises RefusedError."""
     check_role(key, method)(state, key, request)
-    check_pool(state, key, request)
+    check_scope(state, key, request)
 
 
 @dataclass

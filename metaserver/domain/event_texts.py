@@ -40,7 +40,13 @@ def prefixed(verb: str, items: Iterable[str]) -> str:
 
 
 def changes(record: Any, changed: Container[str]) -> str:
-    values = asdict(record)
+    """A field of a nested record has a name like "max_qos.iops"."""
+    values: dict[str, object] = {}
+    for name, value in asdict(record).items():
+        if isinstance(value, dict):
+            values |= {f"{name}.{inner}": each for inner, each in value.items()}
+        else:
+            values[name] = " ".join(value) if isinstance(value, tuple) else value
     return joined(*(f"{name} {values[name] or 'none'}" for name in values if name in changed))
 
 

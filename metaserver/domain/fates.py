@@ -140,6 +140,12 @@ POOLS = Undone(
     "not finished is back.",
     "Check `curve pool list` before you delete a volume, because its trash may be off.",
 )
+PROJECTS = Undone(
+    "projects",
+    "Later projects are gone, and deleted ones are back. The others have their earlier pools, "
+    "quotas and I/O limits.",
+    "Check `curve project list`.",
+)
 SERVERS = Undone(
     "servers",
     "Later drains and removals of chunkservers are undone, and the maintenance of running ones "

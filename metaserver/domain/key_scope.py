@@ -12,12 +12,15 @@ from itertools import chain
 from typing import Any, NoReturn
 
 from curve_py.access.key import Role
+from curve_py.base.types import name_prefix
+from metaserver.domain.projects import owning_name
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
-from metaserver.domain.touches import TOUCHES, named_volumes, values
+from metaserver.domain.touches import TOUCHES, Touches, named_volumes, values
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.attachments.records import Attachment, AttachMode
+from metaserver.features.policies.records import Policy
 from metaserver.features.transfers.records import Owner
 from metaserver.features.volumes.records import Volume
 
@@ -26,8 +29,8 @@ ANOTHER_KEY = "Ask an admin of the cluster to do it, or to give you a key that p
 
 def forbid(key: KeyRecord, what: str, remedy: str = ANOTHER_KEY) -> NoReturn:
     scope = f"{key.role} {key.subject}".strip()
-    if key.pool:
-        scope += f" in pool '{key.pool}'"
+    if key.scope:
+        scope += f" in {key.scope}"
     raise RefusedError(Reason.FORBIDDEN, f"The key '{key.name}' ({scope}) may not {what}.", remedy)
 
 
@@ -45,14 +48,14 @@ def is_revoked(state: MetaState, owner: Owner) -> bool:
     return bool(owner.key) and (key is None or not key.public_keys or key.as_owner != owner)
 
 
-def has_lost_pool(state: MetaState, node_id: str, pool: str, *revoked: KeyRecord) -> bool:
-    """Whether the node has had keys for this pool, and all are revoked. The state may have
+def has_lost_volume(state: MetaState, node_id: str, volume: Volume, *revoked: KeyRecord) -> bool:
+    """Whether the node has had keys for this volume, and all are revoked. The state may have
     forgotten the `revoked` ones.
     """
     keys = [
         key
         for key in chain(state.keys.values(), revoked)
-        if key.subject == node_id and key.role is Role.NODE and key.pool in ("", pool)
+        if key.subject == node_id and key.role is Role.NODE and reaches(state, key, volume)
     ]
     return bool(keys) and not any(key.public_keys and key not in revoked for key in keys)
 
@@ -60,7 +63,7 @@ def has_lost_pool(state: MetaState, node_id: str, pool: str, *revoked: KeyRecord
 def check_not_revoked(state: MetaState, node_id: str, volume_id: int) -> None:
     """For a publication by NFS or NVMe, which the node could use without a key."""
     volume = state.volumes.get(volume_id)
-    if volume and has_lost_pool(state, node_id, state.pools[volume.pool_id].name):
+    if volume and has_lost_volume(state, node_id, volume):
         raise RefusedError(
             Reason.CONFLICT,
             f"The key of the node {node_id} was revoked.",
@@ -69,40 +72,77 @@ def check_not_revoked(state: MetaState, node_id: str, volume_id: int) -> None:
         )
 
 
-def in_pool(state: MetaState, key: KeyRecord, *volume_ids: int) -> bool:
-    """Whether the key has no pool, or one of these volumes is in it."""
+def reaches(state: MetaState, key: KeyRecord, record: Volume) -> bool:
+    if key.project:
+        return name_prefix(owning_name(state, record)) == key.project
+    return key.pool in ("", state.pools[record.pool_id].name)
+
+
+def may_use_pool(state: MetaState, key: KeyRecord, pool_name: str) -> bool:
+    if key.project:
+        return key.project in state.projects and state.projects[key.project].may_use(pool_name)
+    return key.pool in ("", pool_name)
+
+
+def in_scope(state: MetaState, key: KeyRecord, *volume_ids: int) -> bool:
+    """Whether the key is not limited, or reaches one of these volumes."""
     volumes = filter(None, map(state.volumes.get, volume_ids))
-    return not key.pool or any(state.pools[each.pool_id].name == key.pool for each in volumes)
+    return not key.scope or any(reaches(state, key, each) for each in volumes)
 
 
-def transfer_in_pool(state: MetaState, key: KeyRecord, transfer_id: int) -> bool:
-    found = state.transfers.get(transfer_id)
-    return not found or in_pool(state, key, found.volume_id, found.base_id or found.snapshot_id)
-
-
-def mirror_in_pool(state: MetaState, key: KeyRecord, name: str) -> bool:
-    found, member_ids = state.mirrors.get(name), state.snapshots.find(By.MIRROR, name)
-    if not found or not key.pool:
+def transfer_in_scope(state: MetaState, key: KeyRecord, transfer_id: int) -> bool:
+    if (found := state.transfers.get(transfer_id)) is None:
         return True
-    return found.pool_name == key.pool and all(in_pool(state, key, i) for i in member_ids)
+    if key.project and name_prefix(found.name) != key.project:  # it had another owner then
+        return False
+    return in_scope(state, key, found.volume_id, found.base_id or found.snapshot_id)
 
 
-def check_pool(state: MetaState, key: KeyRecord, order: Any) -> None:
-    if not key.pool:
+def mirror_in_scope(state: MetaState, key: KeyRecord, name: str) -> bool:
+    found, member_ids = state.mirrors.get(name), state.snapshots.find(By.MIRROR, name)
+    if not found or not key.scope:
+        return True
+    is_own = name_prefix(name) == key.project if key.project else found.pool_name == key.pool
+    return is_own and all(in_scope(state, key, i) for i in member_ids)
+
+
+def policy_in_scope(key: KeyRecord, policy: Policy) -> bool:
+    if key.project:
+        return name_prefix(policy.name) == key.project
+    return key.pool in ("", policy.key_pool)
+
+
+def check_scope(state: MetaState, key: KeyRecord, order: Any) -> None:
+    """The one rule for keys of a pool and of a project. Its refusals reveal no name."""
+    if not key.scope:
         return
-    if not all(in_pool(state, key, each.volume_id) for each in named_volumes(state, order)):
-        forbid(key, "use a volume of another pool, or its name")
-    touches = TOUCHES[type(order)]
-    if not all(transfer_in_pool(state, key, each) for each in values(order, touches.task)):
-        forbid(key, "use a task of another pool")
-    if not all(mirror_in_pool(state, key, each) for each in values(order, touches.mirror)):
-        forbid(key, "use a mirror of another pool, or its name")
+    touches, kind = TOUCHES[type(order)], "project" if key.project else "pool"
+    if key.project:
+        _check_own_names(key, order, touches)
+    if not all(reaches(state, key, each) for each in named_volumes(state, order)):
+        forbid(key, f"use a volume of another {kind}, or its name")
+    if not all(transfer_in_scope(state, key, each) for each in values(order, touches.task)):
+        forbid(key, f"use a task of another {kind}")
+    if not all(mirror_in_scope(state, key, each) for each in values(order, touches.mirror)):
+        forbid(key, f"use a mirror of another {kind}, or its name")
     policies = filter(None, map(state.policies.get, values(order, touches.policy)))
-    if any(each.key_pool != key.pool for each in policies):
-        forbid(key, "use a policy that no key of its pool has created, or its name")
+    if not all(policy_in_scope(key, each) for each in policies):
+        forbid(key, f"use a policy that no key of its {kind} has created, or its name")
+    if any(name != key.project for name in values(order, touches.project)):
+        forbid(key, "use another project" if key.project else "use a project")
     # A command that creates a volume always names the pool, unless it is that of a clone's source.
-    if any(name != key.pool for name in values(order, touches.pool)):
-        forbid(key, "use another pool", f"Give --pool {key.pool}.")
+    if not all(may_use_pool(state, key, name) for name in values(order, touches.pool)):
+        remedy = "Choose one from `curve pool list`." if key.project else f"Give --pool {key.pool}."
+        forbid(key, "use another pool", remedy)
+
+
+def _check_own_names(key: KeyRecord, order: Any, touches: Touches) -> None:
+    """Looks nothing up, so the answer is the same whether another project has the name or not."""
+    paths = (*touches.names, *touches.own_names, touches.trash_name, touches.mirror, touches.policy)
+    names = (each for each in values(order, *paths) if not each.startswith("."))  # not Curve's own
+    if any(name_prefix(name) != key.project for name in names):
+        remedy = f"Begin the name with '{key.project}.', as in {key.project}.db."
+        forbid(key, "use a name outside its project", remedy)
 
 
 def granted_modes(state: MetaState, key: KeyRecord, volume: Volume) -> set[AttachMode]:
@@ -143,7 +183,5 @@ def holds(state: MetaState, key: KeyRecord, attachment: Attachment) -> bool:
     if key.role is Role.WORKER and not creator:  # any other key may be another worker's
         holder = attachment.holder.partition(" pass ")[0]
         return bool(state.transfers.held_by(holder))
-    pool = state.pools[state.volumes[attachment.volume_id].pool_id]
-    return (
-        key.role is Role.NODE and attachment.node_id == key.subject and key.pool in ("", pool.name)
-    )
+    is_of_node = key.role is Role.NODE and attachment.node_id == key.subject
+    return is_of_node and in_scope(state, key, attachment.volume_id)

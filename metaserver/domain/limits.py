@@ -22,10 +22,10 @@ from curve_py.base.types import (
     VOLUME_BYTES_MAX,
 )
 from curve_py.rules.pool_settings import DISK_CLASS_CHARACTERS_MAX
+from metaserver.domain.tenant_settings import complaint_about
 from metaserver.features.pools.records import PoolSettings
 from metaserver.features.transfers.records import Remote
 
-QUOTA_BYTES_MAX = 2**63 - 1
 OVERCOMMIT_PERCENT_MAX = 1_000_000
 TRASH_SECONDS_MAX = 365 * 86400
 MAINTENANCE_SECONDS_DEFAULT = 3600
@@ -107,10 +107,8 @@ def check_disk_class(name: str) -> str | None:
 
 
 def check_pool_settings(settings: PoolSettings) -> str | None:
-    if settings.quota_bytes > QUOTA_BYTES_MAX:
-        return f"A quota is at most {QUOTA_BYTES_MAX} bytes."
     if settings.overcommit_percent > OVERCOMMIT_PERCENT_MAX:
         return f"A limit of overcommitment is at most {OVERCOMMIT_PERCENT_MAX} percent."
     if settings.trash_seconds > TRASH_SECONDS_MAX:
         return f"The trash keeps a volume for at most {TRASH_SECONDS_MAX // 86400} days."
-    return check_disk_class(settings.disk_class)
+    return complaint_about(settings) or check_disk_class(settings.disk_class)

@@ -54,7 +54,7 @@ def _permitted(state: MetaState, signed: Signed) -> Command[object] | Recorded:
     command = entry.command if isinstance(entry, Recorded) else entry
     if command is None:
         return entry
-    key_scope.check_pool(state, key, command)
+    key_scope.check_scope(state, key, command)
     if key.role is not Role.ADMIN and (guard := declarations()[type(command)].guard):
         guard(state, key, command)
     command = command.signed_by(key.name)

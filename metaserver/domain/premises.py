@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from curve_py.base.types import CLAIM_LABEL
-from metaserver.domain.key_scope import in_pool, mirror_in_pool
+from metaserver.domain.key_scope import in_scope, mirror_in_scope
 from metaserver.domain.repositories import need_repository
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.snapshot_index import By
@@ -36,7 +36,7 @@ REPLACED = "The {kind} '{name}' was changed or replaced meanwhile."
 
 
 def _of_volume(state: MetaState, key: KeyRecord | None, volume: Volume | None) -> Facts | None:
-    if volume is None or volume.hidden or (key and not in_pool(state, key, volume.volume_id)):
+    if volume is None or volume.hidden or (key and not in_scope(state, key, volume.volume_id)):
         return None
     pool = state.pools[volume.pool_id]
     backing_up = (each.name for each in volume.schedules if each.backup and not each.policy)
@@ -81,7 +81,7 @@ def _repository(state: MetaState, key: KeyRecord | None, name: str) -> Facts | N
 
 def _mirror(state: MetaState, key: KeyRecord | None, name: str) -> Facts | None:
     mirror = state.mirrors.get(name)
-    if mirror is None or (key and not mirror_in_pool(state, key, name)):
+    if mirror is None or (key and not mirror_in_scope(state, key, name)):
         return None
     return {"mirror_id": mirror.mirror_id}
 

@@ -12,7 +12,7 @@ from collections.abc import Hashable, Iterator, Sequence
 from enum import IntEnum, auto
 from typing import Any, NamedTuple
 
-from curve_py.base.types import CSI_BACKUP_LABEL
+from curve_py.base.types import CSI_BACKUP_LABEL, name_prefix
 from metaserver.domain.acyclic import untrack
 from metaserver.features.mirrors.records import SNAPSHOT_MARK
 from metaserver.features.snapshots.records import Snapshot
@@ -45,6 +45,10 @@ class By(IntEnum):
     MIRROR = auto()  # members, by the name of their mirror
     FORMER_MIRROR = auto()  # former members, by the name of that mirror
     MIRROR_SNAPSHOT = auto()  # finished snapshots, by the name of the mirror that deletes them
+    # By the project that owns the name, or would own it if it existed.
+    PREFIX_VOLUME = auto()
+    PREFIX_SNAPSHOT = auto()
+    PREFIX_TRASH = auto()
     # Each record is under exactly one of these, with the id of its pool.
     POOL_VOLUME = auto()
     POOL_SNAPSHOT = auto()
@@ -268,6 +272,8 @@ def _keys_of(volume: Volume) -> _Keys:
         keys = [(By.POOL_TRASH, volume.pool_id), (By.TRASH_NAME, volume.name)]
     else:
         keys = [(By.POOL_HIDDEN if volume.hidden else By.POOL_VOLUME, volume.pool_id)]
+    if "." in volume.name and not (volume.hidden or volume.is_pending):
+        keys += _prefix_keys(volume)
     if volume.attachments:
         keys += {(By.ATTACHED_TO, each.node_id) for each in volume.attachments}
         recent = (each for each in volume.attachments if each.node_id and each.knows_exact_size)
@@ -290,6 +296,14 @@ def _keys_of(volume: Volume) -> _Keys:
     if volume.former:
         keys.append((By.FORMER_MIRROR, volume.former.name))
     return keys
+
+
+def _prefix_keys(volume: Volume) -> _Keys:
+    if not (prefix := name_prefix(volume.name)):
+        return []
+    if volume.snapshot:
+        return [(By.PREFIX_SNAPSHOT, prefix)]
+    return [(By.PREFIX_TRASH if volume.trashed else By.PREFIX_VOLUME, prefix)]
 
 
 def _schedule_keys(volume: Volume) -> Iterator[tuple[By, Hashable]]:

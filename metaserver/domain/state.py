@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from typing import NoReturn, TypeVar
 
 from curve_py.base.command_text import command_text
+from curve_py.base.types import name_prefix
 from curve_py.errors import NotFoundError
 from curve_py.service.incarnation import Incarnation
 from metaserver.domain.acyclic import untrack
@@ -35,6 +36,7 @@ from metaserver.features.members.records import Agreement, Cluster, Roster
 from metaserver.features.mirrors.records import Mirror
 from metaserver.features.policies.records import Policy
 from metaserver.features.pools.records import Copyset, DeletedPool, Pool, VolumeIds
+from metaserver.features.projects.records import Project
 from metaserver.features.replicas.records import FinishedMove, Move, WriteOff
 from metaserver.features.repositories.records import NamedRepository
 from metaserver.features.restore.records import Restoration
@@ -146,6 +148,7 @@ class MetaState:
         self.incarnation = Incarnation()
         self.metadata_schedule: Schedule | None = None
         self.policies: dict[str, Policy] = {}
+        self.projects: dict[str, Project] = {}
         self.roster: Roster | None = None
         self.restoration: Restoration | None = None  # of the last restore
         self.events = EventTable()
@@ -160,6 +163,9 @@ class MetaState:
         self.snapshots = SnapshotIndex()
         self.volume_bytes = 0
         self.provisioned_bytes: Counter[int] = Counter()  # by pool
+        # Of plain volumes, by the project that would own them, whether it exists or not, and pool.
+        self.prefix_bytes: Counter[tuple[str, int]] = Counter()
+        self.prefix_counts: Counter[tuple[str, int]] = Counter()
         self.trash: dict[int, Trashed] = {}  # by volume, in no order that replicas share
         self.trash_bytes: Counter[int] = Counter()  # by pool
         self.plain_ids: list[int] = []  # sorted
@@ -436,6 +442,12 @@ class MetaState:
         if volume.is_plain:
             self.volume_bytes += sign * volume.size_bytes
             self.provisioned_bytes[volume.pool_id] += sign * volume.size_bytes
+            if prefix := name_prefix(volume.name):
+                place = prefix, volume.pool_id
+                self.prefix_bytes[place] += sign * volume.size_bytes
+                self.prefix_counts[place] += sign
+                if not self.prefix_counts[place]:
+                    del self.prefix_bytes[place], self.prefix_counts[place]
         elif volume.trashed:
             self.trash_bytes[volume.pool_id] += sign * volume.size_bytes
         self.attachment_count += sign * len(volume.attachments)

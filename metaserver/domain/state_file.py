@@ -43,6 +43,7 @@ from metaserver.features.pools.records import (
     Pool,
     VolumeIds,
 )
+from metaserver.features.projects.records import Project
 from metaserver.features.replicas.records import FinishedMove, Move, WriteOff
 from metaserver.features.repositories.records import NamedRepository
 from metaserver.features.restore.records import Restoration
@@ -95,6 +96,7 @@ _TABLES: dict[type, tuple[str, str]] = {
     Mirror: ("mirrors", "name"),
     JoinTokenRecord: ("join_tokens", "name"),
     EndedToken: ("ended_tokens", "digest"),
+    Project: ("projects", "name"),
 }
 
 

@@ -1,7 +1,7 @@
 """Which fields of a command or a request name volumes, a pool, a task or a mirror.
 
-A key that is limited to one pool is checked against these declarations (key_scope.py). Those of
-commands are therefore a part of the log's format (R16). Pure, any thread.
+A key that is limited to a pool or a project is checked against these declarations (key_scope.py).
+Those of commands are therefore a part of the log's format (R16). Pure, any thread.
 """
 
 from __future__ import annotations
@@ -26,6 +26,9 @@ class Touches:
     task: str = ""  # the id of a backup or a load
     mirror: str = ""  # the name of a mirror
     policy: str = ""  # the name of a policy
+    project: str = ""  # the name of a project
+    # Other names that must be a project's own: a volume's new name, or that of a repository.
+    own_names: tuple[str, ...] = ()
 
 
 NOTHING = Touches()
@@ -37,6 +40,9 @@ NEW_VOLUME = Touches(names=("name",), pool="pool_name")
 NEW_VOLUME_INSIDE = Touches(names=("volume.name",), pool="volume.pool_name")
 TRASHED = Touches(ids=("volume_id",), trash_name="name")
 POLICY = Touches(policy="name")
+PROJECT = Touches(project="name")
+RENAMED = Touches(names=("name",), ids=("volume_id",), own_names=("new_name",))
+UNTRASHED = Touches(ids=("volume_id",), trash_name="name", own_names=("new_name",))
 TASK = Touches(task="transfer_id")
 MIRROR = Touches(mirror="name")
 MIRROR_AND_VOLUMES = Touches(

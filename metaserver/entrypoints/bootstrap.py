@@ -71,6 +71,7 @@ from metaserver.features.pool_moves.rpc import PoolMoveCalls
 from metaserver.features.pools.duties import Forming, Pools
 from metaserver.features.pools.headroom import Headroom
 from metaserver.features.pools.rpc import PoolCalls
+from metaserver.features.projects.rpc import ProjectCalls
 from metaserver.features.repairs.rpc import RepairCalls
 from metaserver.features.replicas.consent import give_up_history
 from metaserver.features.replicas.demand import DemandSampler
@@ -330,6 +331,7 @@ def assemble(
         SnapshotCalls(*base, taker, orders),
         RepairCalls(*base, taker),
         RepositoryCalls(*base),
+        ProjectCalls(*base),
         BackupCalls(*base, tasks, notes),
         CloneCalls(*base, clones, shares, notes, admission),
         MirrorCalls(*base, sightings, taker, shares),

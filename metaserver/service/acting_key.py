@@ -3,18 +3,27 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from contextvars import ContextVar
 from typing import Any
 
 from metaserver.domain.command import Command, declarations
 from metaserver.domain.events import Entry, Recorded, Signed
-from metaserver.domain.key_scope import in_pool, transfer_in_pool
+from metaserver.domain.key_scope import in_scope, may_use_pool, policy_in_scope, transfer_in_scope
+from metaserver.domain.projects import project_of
+from metaserver.domain.snapshot_index import By, common_ids
 from metaserver.domain.state import MetaState
 from metaserver.features.access.records import KeyRecord
-from metaserver.features.pools.records import Pool
+from metaserver.features.policies.records import Policy
+from metaserver.features.pools.records import DEFAULT_POOL, Pool
+from metaserver.features.projects.records import Project
 from metaserver.features.transfers.records import Owner
 
+_BY_PREFIX = {
+    By.POOL_VOLUME: By.PREFIX_VOLUME,
+    By.POOL_SNAPSHOT: By.PREFIX_SNAPSHOT,
+    By.POOL_TRASH: By.PREFIX_TRASH,
+}
 # None for the cluster's secret, and for the metaserver's own work.
 acting_key: ContextVar[KeyRecord | None] = ContextVar("acting_key", default=None)
 
@@ -36,29 +45,73 @@ def own_pool() -> str:
     return key.pool if (key := acting_key.get()) else ""
 
 
+def own_project() -> str:
+    return key.project if (key := acting_key.get()) else ""
+
+
+def is_limited() -> bool:
+    """Whether the acting key is limited to a pool or a project."""
+    return bool(own_pool() or own_project())
+
+
+def default_pool(state: MetaState, volume_name: str) -> str:
+    """The pool of a new volume whose request names none."""
+    project = project_of(state, volume_name)
+    return own_pool() or next(iter(project.settings.pools if project else ()), DEFAULT_POOL)
+
+
+def is_pool_visible(state: MetaState, pool_name: str) -> bool:
+    return (key := acting_key.get()) is None or may_use_pool(state, key, pool_name)
+
+
 def visible_pools(state: MetaState) -> list[Pool]:
-    return [each for each in state.pools.values() if own_pool() in ("", each.name)]
+    return [each for each in state.pools.values() if is_pool_visible(state, each.name)]
+
+
+def visible_projects(state: MetaState) -> list[Project]:
+    if not is_limited():
+        return list(state.projects.values())
+    return [own] if (own := state.projects.get(own_project())) else []
+
+
+def visible_ids(state: MetaState, by: By = By.POOL_VOLUME, pool_name: str = "") -> Sequence[int]:
+    """The sorted ids of the volumes, snapshots or trash that the acting key may see, in one pool or
+    in all. It costs no more than the key's own records. A key's pool replaces `pool_name`.
+    """
+    index, pool_name = state.snapshots, own_pool() or pool_name
+    found = [state.ids_in_pool(by, pool_name)] if pool_name else []
+    if own_project():
+        found.append(index.find(_BY_PREFIX[by], own_project()))
+    if found:
+        return common_ids(*found)
+    if by is By.POOL_TRASH:
+        return sorted(state.trash)
+    return state.plain_ids if by is By.POOL_VOLUME else index.listed_ids
 
 
 def visible_count(state: MetaState, volume_ids: Collection[int]) -> int:
     """How many of these volumes the acting key may see."""
-    return sum(is_visible(state, i) for i in volume_ids) if own_pool() else len(volume_ids)
+    return sum(is_visible(state, i) for i in volume_ids) if is_limited() else len(volume_ids)
+
+
+def is_policy_visible(policy: Policy) -> bool:
+    return (key := acting_key.get()) is None or policy_in_scope(key, policy)
 
 
 def is_visible(state: MetaState, volume_id: int) -> bool:
-    return (key := acting_key.get()) is None or in_pool(state, key, volume_id)
+    return (key := acting_key.get()) is None or in_scope(state, key, volume_id)
 
 
 def is_task_visible(state: MetaState, transfer_id: int) -> bool:
-    return (key := acting_key.get()) is None or transfer_in_pool(state, key, transfer_id)
+    return (key := acting_key.get()) is None or transfer_in_scope(state, key, transfer_id)
 
 
 def narrow(items: Any, is_own: Callable[[Any], bool]) -> None:
-    """Removes the items of other pools from a list in an answer, if the key has a pool.
+    """Removes the items of others from a list in an answer, if the key is limited.
 
     A page can become empty here and still name a next page.
     """
-    for index in reversed(range(len(items))) if own_pool() else ():
+    for index in reversed(range(len(items))) if is_limited() else ():
         if not is_own(items[index]):
             del items[index]
 

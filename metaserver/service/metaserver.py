@@ -37,7 +37,6 @@ from metaserver.service.map_watches import MapWatches
 from metaserver.service.passes import until
 from metaserver.service.replicator import Replicator
 
-DEFAULT_POOL = "default"
 ATTACH_SECONDS = 30.0
 FENCE_LOOK_SECONDS = 1.0  # for a refused fence, which changes nothing of the volume
 _POSTPONED_SECONDS = 1.5  # less than a client waits for one try; it then asks again

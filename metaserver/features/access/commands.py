@@ -18,6 +18,7 @@ from metaserver.domain.event_texts import Text, joined
 from metaserver.domain.fencing import without_attachments
 from metaserver.domain.key_scope import holds
 from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_6, since
+from metaserver.domain.projects import need_project
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
@@ -48,7 +49,7 @@ class CreateKey(Command[Done]):
 
 def _created(_: MetaState, command: CreateKey) -> Text:
     key = command.key
-    detail = joined(key.role, key.subject, f"pool {key.pool}" if key.pool else "")
+    detail = joined(key.role, key.subject, key.scope.replace("'", ""))
     return Text("key.enrol" if command.enrol else "key.create", key.name, detail)
 
 
@@ -59,6 +60,8 @@ def create_key(state: MetaState, command: CreateKey) -> Done:
     if key.pool and state.pool_of_name(key.pool) is None:
         message = f"There is no pool {key.pool!r:.80}."
         raise RefusedError(Reason.NOT_FOUND, message, "See: curve pool list")
+    if key.project:
+        need_project(state, key.project)
     if known is None and len(state.keys) >= KEYS_MAX:
         raise RefusedError(
             Reason.CONFLICT,
@@ -84,7 +87,7 @@ def _enrolled(known: KeyRecord, command: CreateKey) -> KeyRecord:
                 "To let its service enrol again, run: curve key revoke {} --forget", known.name
             ),
         )
-    is_alike = (known.role, known.pool, known.subject) == (new.role, new.pool, new.subject)
+    is_alike = (known.role, known.scope, known.subject) == (new.role, new.scope, new.subject)
     if not (command.enrol and is_alike):
         raise RefusedError(
             Reason.EXISTS,
@@ -110,8 +113,12 @@ def _check_form(key: KeyRecord) -> None:
     elif key.role not in _BOUND_ROLES and key.subject:
         message = f"A key with the role {key.role} is not bound to a node or a gateway."
         remedy = "Leave out --node and --gateway."
-    elif key.role not in _POOL_ROLES and key.pool:
-        message, remedy = f"A {key.role} serves all pools.", "Leave out --pool."
+    elif key.role not in _POOL_ROLES and key.scope:
+        message = f"A {key.role} serves all pools."
+        remedy = "Leave out --project." if key.project else "Leave out --pool."
+    elif key.pool and key.project:
+        message = "A key is limited to a pool or to a project, not to both."
+        remedy = "Leave out --pool. The project's own list of pools applies."
     else:
         return
     raise RefusedError(Reason.INVALID, message, remedy)

@@ -5,10 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from curve_py.access.key import Role
-from metaserver.domain.log_version import LOG_0_6, since
+from metaserver.domain.log_version import LOG_0_6, LOG_0_7, since
 from metaserver.features.transfers.records import Owner
 
 
+@since(LOG_0_7, "project")
 @since(LOG_0_6, "made_by")
 @dataclass(frozen=True, slots=True)
 class KeyRecord:
@@ -20,10 +21,18 @@ class KeyRecord:
     subject: str = ""  # the node id or the gateway name that the key acts as
     revoked_at_ms: int = 0
     made_by: str = ""  # the name of a key or of a join token; empty: the secret, or unknown
+    project: str = ""  # instead of a pool
+
+    @property
+    def scope(self) -> str:
+        """Like "project 'shop'". It is empty if the key reaches all volumes."""
+        if self.project:
+            return f"project '{self.project}'"
+        return f"pool '{self.pool}'" if self.pool else ""
 
     @property
     def is_unlimited(self) -> bool:
-        return self.role is Role.ADMIN and not self.pool
+        return self.role is Role.ADMIN and not self.scope
 
     @property
     def as_owner(self) -> Owner:

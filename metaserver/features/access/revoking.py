@@ -15,7 +15,7 @@ from curve_py.access.key import Role
 from curve_py.base import clock
 from curve_py.base.types import new_uuid
 from curve_py.errors import CurveTimeoutError
-from metaserver.domain.key_scope import has_lost_pool
+from metaserver.domain.key_scope import has_lost_volume
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.features.access.commands import RevokeKey
@@ -71,11 +71,14 @@ def _publications(state: MetaState, key: KeyRecord) -> Iterator[UnpublishShare |
     if key.role is not Role.NODE:
         return
     node = key.subject
-    lost = {i for i, pool in state.pools.items() if has_lost_pool(state, node, pool.name, key)}
+
+    def is_lost(volume_id: int) -> bool:
+        return has_lost_volume(state, node, state.volumes[volume_id], key)
+
     for share in state.shares_published_to(node):
-        for client in share.clients if state.volumes[share.volume_id].pool_id in lost else ():
+        for client in share.clients if is_lost(share.volume_id) else ():
             if client.node_id == node:
                 yield UnpublishShare(new_uuid(), share.volume_id, client.directory_id, node)
     for volume_id in sorted(state.snapshots.find(By.PUBLISHED_TO, node)):
-        if volume_id in state.exports and state.volumes[volume_id].pool_id in lost:
+        if volume_id in state.exports and is_lost(volume_id):
             yield UnpublishVolume(new_uuid(), volume_id, node)

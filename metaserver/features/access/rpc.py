@@ -63,7 +63,8 @@ class KeyCalls(Calls):
         key = KeyRecord(
             request.name, role, public_keys, clock.now_ms(), request.pool, request.subject
         )
-        await self._meta.change(CreateKey(request_id, replace(key, made_by=made_by), request.enrol))
+        key = replace(key, made_by=made_by, project=request.project)
+        await self._meta.change(CreateKey(request_id, key, request.enrol))
         return _message(self._state, need_key(self._state, request.name))
 
     @rpc(to(*VIEWERS, when=without_pool))
@@ -151,6 +152,7 @@ def _message(state: MetaState, key: KeyRecord) -> pb.KeyInfo:
         name=key.name,
         role=key.role,
         pool=key.pool,
+        project=key.project,
         subject=key.subject,
         created_at_ms=key.created_at_ms,
         revoked_at_ms=key.revoked_at_ms,

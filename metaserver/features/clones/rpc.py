@@ -32,8 +32,7 @@ from metaserver.features.transfers.records import Content, Remote
 from metaserver.features.volumes.commands.labelling import check_first_labels
 from metaserver.features.volumes.records import facts_of
 from metaserver.features.volumes.rpc import create_volume_command
-from metaserver.service.acting_key import acting_key, own_pool
-from metaserver.service.metaserver import DEFAULT_POOL
+from metaserver.service.acting_key import acting_key, default_pool
 
 
 @dataclass
@@ -118,7 +117,7 @@ class CloneCalls(Calls):
             raise InvalidError(f"A source's version has at most {URL_CHARACTERS_MAX} characters.")
         state, wanted = self._state, request.volume
         check_first_labels(wanted.name, wanted.labels, encrypted=True)  # as its source may be
-        pool = state.pool_of_name(wanted.pool_name or own_pool() or DEFAULT_POOL)
+        pool = state.pool_of_name(wanted.pool_name or default_pool(state, wanted.name))
         asked_bytes = wanted.sector_bytes or source.sector_bytes or SECTOR_BYTES
         remote = Remote(source.url, seal(self._credential, source.secrets), source.bytes_per_second)
         if names_repository(source):
@@ -128,7 +127,7 @@ class CloneCalls(Calls):
         command = LoadVolume(
             request_id_of(request.header),
             replace(
-                create_volume_command(request.volume, b""),
+                create_volume_command(self._state, request.volume, b""),
                 size_bytes=asked_size(state, wanted, asked_bytes),
                 content=any_content_of(request.content),
                 sector_bytes=parse_device_sector(asked_bytes),

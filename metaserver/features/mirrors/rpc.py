@@ -20,7 +20,7 @@ from metaserver.api.convert import check_reference, request_id_of, seconds_left
 from metaserver.api.rpc import PROVISIONERS, VIEWERS, rpc, to
 from metaserver.domain import mirrors
 from metaserver.domain.command import Command
-from metaserver.domain.key_scope import mirror_in_pool
+from metaserver.domain.key_scope import mirror_in_scope
 from metaserver.domain.mirrors import need_mirror
 from metaserver.domain.results import Done
 from metaserver.domain.state import MetaState
@@ -32,8 +32,7 @@ from metaserver.features.mirrors.duties import settle
 from metaserver.features.mirrors.records import Mirror, MirrorRole
 from metaserver.features.mirrors.steps import MirrorCallsBase
 from metaserver.features.shares.duties import Shares
-from metaserver.service.acting_key import acting_key, own_pool
-from metaserver.service.metaserver import DEFAULT_POOL
+from metaserver.service.acting_key import acting_key, default_pool
 from metaserver.service.passes import in_slices, until
 
 _LOOK_SECONDS, _BUSY_LOOK_SECONDS = 10.0, 2.5
@@ -44,7 +43,7 @@ _RETRY_SECONDS = 7.0  # within which a worker has tried again after an error, an
 def visible_mirrors(state: MetaState) -> Iterator[Mirror]:
     """By name."""
     key = acting_key.get()
-    names = (n for n in sorted(state.mirrors) if key is None or mirror_in_pool(state, key, n))
+    names = (n for n in sorted(state.mirrors) if key is None or mirror_in_scope(state, key, n))
     return map(state.mirrors.__getitem__, names)
 
 
@@ -113,7 +112,8 @@ class MirrorCalls(MirrorCallsBase):
             name=request.name,
             remote=self._remote_of(request.target, fixed_key=True),
             site=secrets.token_hex(8),
-            pool_name=request.pool_name or ("" if has_pool else own_pool() or DEFAULT_POOL),
+            pool_name=request.pool_name
+            or ("" if has_pool else default_pool(self._state, request.name)),
             every_seconds=request.every_seconds,
             volumes=volumes,
             follows=request.follows,

@@ -11,7 +11,7 @@ pool's creation.
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 
 from metaserver.domain import fates, transfers
 from metaserver.domain.command import QUIET, Command, handles
@@ -22,6 +22,7 @@ from metaserver.domain.placement import ImpossiblePlacementError, choose_domain
 from metaserver.domain.pool_names import free_name
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
+from metaserver.domain.tenant_settings import merged
 from metaserver.domain.touches import NOTHING
 from metaserver.features.pools.records import (
     NO_SETTINGS,
@@ -245,10 +246,9 @@ def update_pool(state: MetaState, command: UpdatePool) -> Pool:
 def updated_pool(state: MetaState, command: UpdatePool) -> Pool:
     """What the command would make of the pool. Raises RefusedError."""
     before = _need_pool(state, command.name)
-    changes = {k: v for k, v in asdict(command.settings).items() if k in command.changed}
     pool = replace(
         before,
-        settings=replace(before.settings, **changes),
+        settings=merged(before.settings, command.settings, command.changed),
         replica_count=command.replica_count or before.replica_count,
         failure_domain=FailureDomain(command.failure_domain or before.failure_domain),
         locality=Locality(command.locality or before.locality),

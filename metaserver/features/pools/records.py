@@ -5,7 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+from curve_py.records.qos import NO_LIMITS, QosLimits
+from metaserver.domain.log_version import LOG_0_7, since
 from metaserver.features.chunkservers.records import Chunkserver
+
+DEFAULT_POOL = "default"
 
 
 class FailureDomain(StrEnum):
@@ -34,6 +38,7 @@ class Growth(StrEnum):
     MANUAL = "manual"
 
 
+@since(LOG_0_7, "used_quota_bytes", "volume_quota", "default_qos", "max_qos")
 @dataclass(frozen=True, slots=True)
 class PoolSettings:
     """What an operator can change about a pool. Zero or empty means none."""
@@ -42,6 +47,10 @@ class PoolSettings:
     quota_bytes: int = 0
     overcommit_percent: int = 0
     trash_seconds: int = 0
+    used_quota_bytes: int = 0
+    volume_quota: int = 0
+    default_qos: QosLimits = NO_LIMITS  # of each volume, like the next
+    max_qos: QosLimits = NO_LIMITS
 
     def accepts(self, chunkserver: Chunkserver) -> bool:
         return self.disk_class in ("", chunkserver.disk_class)

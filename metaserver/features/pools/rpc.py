@@ -12,13 +12,15 @@ from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
 from metaserver.api.convert import request_id_of, seconds_left
 from metaserver.api.rpc import ADMINS, ALL, CLUSTER_ADMINS, MOUNTERS, Calls, rpc, to
+from metaserver.api.tenant_settings import settings_from
 from metaserver.domain import key_scope, quotas
 from metaserver.domain.key_scope import forbid
-from metaserver.domain.limits import QUOTA_BYTES_MAX, check_pool_settings
+from metaserver.domain.limits import check_pool_settings
 from metaserver.domain.placement import Sharing, count_domains, find_sharing
 from metaserver.domain.results import RefusedError
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
+from metaserver.domain.tenant_settings import QUOTA_MAX
 from metaserver.domain.touches import VOLUME
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.pools import commands
@@ -34,11 +36,17 @@ from metaserver.features.pools.protection import (
     check_space,
     implied_domain,
 )
-from metaserver.features.pools.records import FailureDomain, Growth, Pool, PoolSettings
+from metaserver.features.pools.records import (
+    DEFAULT_POOL,
+    FailureDomain,
+    Growth,
+    Pool,
+    PoolSettings,
+)
 from metaserver.features.pools.space import filling_of
 from metaserver.service.acting_key import own_pool
 from metaserver.service.health import Heard
-from metaserver.service.metaserver import DEFAULT_POOL, error_of
+from metaserver.service.metaserver import error_of
 from metaserver.service.passes import until
 
 _FORMING_SECONDS = 2.0  # that GrowPool waits for the new copysets
@@ -51,7 +59,7 @@ def _growth_of(request: pb.CreatePoolRequest | pb.GrowPoolRequest) -> Growth:
 
 
 def _settings_of(message: pb.PoolSettings) -> PoolSettings:
-    settings = PoolSettings(**{field.name: value for field, value in message.ListFields()})
+    settings, _ = settings_from(PoolSettings, message)
     if complaint := check_pool_settings(settings):
         raise InvalidError(complaint)
     return settings
@@ -128,7 +136,7 @@ class PoolCalls(Calls):
             request_id_of(request.header),
             request.name or DEFAULT_POOL,
             _settings_of(request.settings),
-            tuple(field.name for field, _ in request.settings.ListFields()),
+            settings_from(PoolSettings, request.settings)[1],
         )
         locality = locality_of(request.locality)
         if request.replica_count or request.failure_domain:
@@ -227,14 +235,14 @@ def pool_message(state: MetaState, pool: Pool, heard: Heard) -> pb.Pool:
         copysets_forming=pool.copyset_count - pool.usable_count,
         advised_copyset_count=advised_count(disks, pool.replica_count, others),
         settings=asdict(pool.settings),
-        provisioned_bytes=min(provisioned, QUOTA_BYTES_MAX),
+        provisioned_bytes=min(provisioned, QUOTA_MAX),
         used_bytes=space.used_bytes if space.is_known else None,
         free_bytes=space.free_bytes if space.is_known else None,
         disk_free_bytes=space.disk_free_bytes if space.is_known else None,
         capacity_bytes=quotas.capacity_bytes(state, pool),
-        provisionable_bytes=provisionable and min(provisionable, QUOTA_BYTES_MAX),
+        provisionable_bytes=provisionable and min(provisionable, QUOTA_MAX),
         trash_count=len(state.snapshots.find(By.POOL_TRASH, pool.pool_id)),
-        trash_bytes=min(state.trash_bytes[pool.pool_id], QUOTA_BYTES_MAX),
+        trash_bytes=min(state.trash_bytes[pool.pool_id], QUOTA_MAX),
         replicas_fewest=min(counts),
         replicas_most=max(counts),
         locality=pool.locality.value,

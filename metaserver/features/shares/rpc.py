@@ -57,7 +57,7 @@ class ShareCalls(Calls):
     async def CreateShare(self, request: pb.CreateShareRequest, _: Any) -> pb.Share:
         command = CreateShare(
             request_id=request_id_of(request.header),
-            volume=create_volume_command(request, b""),
+            volume=create_volume_command(self._state, request, b""),
             floating_address=self._floating_address(request.floating_address),
             allowed_networks=networks_of(request.allowed_networks),
             for_directories=request.for_directories,

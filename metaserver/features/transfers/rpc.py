@@ -43,7 +43,7 @@ def own_import(state: MetaState, key: KeyRecord, request: Any) -> None:
     """`curve volume import FILE` is the worker of that one load."""
     number = request.local_transfer_id
     task = state.transfers.get(number)
-    is_own = task and task.is_local and key_scope.transfer_in_pool(state, key, number)
+    is_own = task and task.is_local and key_scope.transfer_in_scope(state, key, number)
     if not is_own or any(report.transfer_id != number for report in request.reports):
         forbid(key, "act as a worker")
 

@@ -17,7 +17,7 @@ from metaserver.domain.reach import remove_volume
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
-from metaserver.domain.touches import TRASHED, VOLUME_ID
+from metaserver.domain.touches import TRASHED, UNTRASHED, VOLUME_ID
 from metaserver.features.shares.commands import shares
 from metaserver.features.volumes.commands import renaming
 from metaserver.features.volumes.records import Deleted, Volume
@@ -37,7 +37,7 @@ class RestoreVolume(Command[Volume]):
 
 @handles(
     RestoreVolume,
-    TRASHED,
+    UNTRASHED,
     fates.TRASH,
     "trash.restore",
     lambda c: f"as {c.new_name}" if c.new_name else "",

@@ -10,7 +10,7 @@ from curve_py.proto import meta_pb2 as pb
 from metaserver.api.convert import check_reference, request_id_of
 from metaserver.api.rpc import PROVISIONERS, VIEWERS, Calls, rpc
 from metaserver.domain.snapshot_index import By, common_ids, ids_after
-from metaserver.domain.touches import TRASHED, Touches
+from metaserver.domain.touches import TRASHED, UNTRASHED, Touches
 from metaserver.features.trash.commands import PurgeVolume, RestoreVolume
 from metaserver.service.acting_key import own_pool
 
@@ -47,7 +47,7 @@ class TrashCalls(Calls):
             )
         return answer
 
-    @rpc(PROVISIONERS, TRASHED)
+    @rpc(PROVISIONERS, UNTRASHED)
     async def RestoreVolume(self, request: pb.RestoreVolumeRequest, _: Any) -> pb.Volume:
         request_id = request_id_of(request.header)
         check_reference(request.name, request.volume_id)

@@ -26,7 +26,8 @@ from metaserver.domain.ports import UnreachableError
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.results import RefusedError
 from metaserver.domain.snapshot_index import By, common_ids, ids_after
-from metaserver.domain.touches import NEW_VOLUME, VOLUME
+from metaserver.domain.state import MetaState
+from metaserver.domain.touches import NEW_VOLUME, RENAMED, VOLUME
 from metaserver.domain.volume_sizes import asked_size, older_holder
 from metaserver.features.volumes.commands.data_loss import AcknowledgeLoss, check_seen
 from metaserver.features.volumes.commands.labelling import LabelVolume, check_first_labels
@@ -40,9 +41,9 @@ from metaserver.features.volumes.commands.renaming import RenameVolume
 from metaserver.features.volumes.commands.sector_size import SetSectorSize
 from metaserver.features.volumes.records import Volume, VolumeContent
 from metaserver.features.volumes.resize import resize
-from metaserver.service.acting_key import acting_key, own_pool
+from metaserver.service.acting_key import acting_key, default_pool, own_pool
 from metaserver.service.clocks import Clocks
-from metaserver.service.metaserver import DEFAULT_POOL, error_of
+from metaserver.service.metaserver import error_of
 from metaserver.service.passes import in_slices
 
 _LIST_DEFAULT = 1000
@@ -50,13 +51,15 @@ _LIST_MAX = 10_000
 
 
 def create_volume_command(
-    request: pb.CreateVolumeRequest | share_pb2.CreateShareRequest, request_id: bytes
+    state: MetaState,
+    request: pb.CreateVolumeRequest | share_pb2.CreateShareRequest,
+    request_id: bytes,
 ) -> CreateVolume:
     return CreateVolume(
         request_id=request_id,
         at_ms=clock.now_ms(),
         name=request.name,
-        pool_name=request.pool_name or own_pool() or DEFAULT_POOL,
+        pool_name=request.pool_name or default_pool(state, request.name),
         size_bytes=request.size_bytes,
         stripe_unit_bytes=request.stripe_unit_bytes or CHUNK_BYTES,
         stripe_count=request.stripe_count or 1,
@@ -74,7 +77,7 @@ class VolumeCalls(Calls):
     @rpc(to(*PROVISIONERS, when=safe_remotes), NEW_VOLUME)
     async def CreateVolume(self, request: pb.CreateVolumeRequest, _: Any) -> pb.Volume:
         check_first_labels(request.name, request.labels, encrypted=request.encrypted)
-        command = create_volume_command(request, request_id_of(request.header))
+        command = create_volume_command(self._state, request, request_id_of(request.header))
         sector_bytes = parse_device_sector(request.sector_bytes or SECTOR_BYTES)
         size_bytes = asked_size(self._state, request, sector_bytes)
         command = replace(command, size_bytes=size_bytes, sector_bytes=sector_bytes)
@@ -142,7 +145,7 @@ class VolumeCalls(Calls):
             )
         )
 
-    @rpc(PROVISIONERS, VOLUME)
+    @rpc(PROVISIONERS, RENAMED)
     async def RenameVolume(self, request: pb.RenameVolumeRequest, _: Any) -> pb.Volume:
         request_id = request_id_of(request.header)
         check_reference(request.name, request.volume_id)

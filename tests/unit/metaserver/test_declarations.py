@@ -26,6 +26,7 @@ REFERENCE = re.compile(r"(volume|snapshot|source|base)_(ids?|name)|pool_name|tra
 UNCHECKED = {
     # The name of something else, or a filter within the key's pool (ListTrash).
     "name": "InitCluster CreatePool GrowPool UpdatePool DeletePool EnableFeature CreateKey "
+    "PutProject DeleteProject "
     "Repository PutRepository DeleteRepository UseRepository UnwrapDataKey ListTrash "
     "RevokeKey RevokeJoinToken RegisterGateway RemoveGateway GatewayHeartbeat CreateShareDirectory",
     "base_id": "CloneVolume",  # the leader chooses it
@@ -40,7 +41,7 @@ def name_of(kind):
 
 def paths_of(touches):
     single = (touches.trash_name, touches.pool, touches.task, touches.mirror, touches.policy)
-    return {*touches.names, *touches.ids, *single} - {""}
+    return {*touches.names, *touches.ids, *touches.own_names, touches.project, *single} - {""}
 
 
 def fields_of(kind):

@@ -11,7 +11,7 @@ from curve_py.access.key import Role
 from curve_py.backup.links import chain_of_volume
 from curve_py.proto import meta_pb2
 from curve_py.proto.transfer_pb2 import DamagedBackup, UpdateBackupNotesRequest
-from metaserver.domain.key_scope import has_lost_pool
+from metaserver.domain.key_scope import has_lost_volume
 from metaserver.domain.log_version import LOG_0_6, LOG_0_7
 from metaserver.domain.pool_names import check_name_is_free
 from metaserver.domain.results import RefusedError
@@ -101,7 +101,7 @@ def test_a_revoked_key_of_a_deleted_pool_bars_no_node_from_the_later_one():
     world.run(DeletePool(b"", 9, "team"))
     world.run(RevokeKey(b"", 9, "n"))
     add_pool(world)
-    assert not has_lost_pool(world.state, "node", "team")
+    assert not has_lost_volume(world.state, "node", "team")
 
 
 def test_adopting_a_volume_leaves_the_backups_of_an_earlier_one_paused():

@@ -15,7 +15,7 @@ from curve_py.errors import ErrorKind
 from metaserver.domain import fates, policies, schedules, transfers
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import joined
-from metaserver.domain.key_scope import in_pool, is_revoked
+from metaserver.domain.key_scope import in_scope, is_revoked
 from metaserver.domain.log_version import LOG_0_3, LOG_0_7, since
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.snapshot_index import By, Target
@@ -87,7 +87,7 @@ def orphans(state: MetaState, among: Iterable[KeyRecord]) -> Iterator[tuple[Back
 
 def _could_give(state: MetaState, key: KeyRecord, order: BackupOrder) -> bool:
     snapshot_id = order.record.snapshot_id if isinstance(order.record, Transfer) else 0
-    is_allowed = in_pool(state, key, order.volume_id, snapshot_id)
+    is_allowed = in_scope(state, key, order.volume_id, snapshot_id)
     return order.since_ms <= key.revoked_at_ms and (
         is_allowed if order.volume_id else key.is_unlimited
     )

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Set
 from dataclasses import replace
 
 from curve_py.base.command_text import command_text
-from metaserver.domain.key_scope import has_lost_pool
+from metaserver.domain.key_scope import has_lost_volume
 from metaserver.domain.limits import TRASH_SECONDS_MAX
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.state import MetaState
@@ -74,7 +74,7 @@ def _obstacle(state: MetaState, volume: Volume, node_id: str) -> str:
         return "a former NVMe host would reconnect by itself"
     if volume.snapshot and volume.snapshot.damaged:
         return "the snapshot is damaged"
-    if has_lost_pool(state, node_id, state.pools[volume.pool_id].name):
+    if has_lost_volume(state, node_id, volume):
         return "the node's key was revoked"
     return ""
 

@@ -18,7 +18,7 @@ from metaserver.domain.log_version import LOG_0_2, since
 from metaserver.domain.results import Reason, RefusedError, refuse_invalid
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
-from metaserver.domain.touches import VOLUME
+from metaserver.domain.touches import RENAMED
 from metaserver.features.shares.records import ShareStep
 from metaserver.features.snapshots.records import COPY_HOLDER
 from metaserver.features.transfers.records import TransferKind
@@ -38,7 +38,7 @@ class RenameVolume(Command[Volume]):
     new_name: str
 
 
-@handles(RenameVolume, VOLUME, fates.NAMES, "volume.rename", lambda c: f"to {c.new_name}")
+@handles(RenameVolume, RENAMED, fates.NAMES, "volume.rename", lambda c: f"to {c.new_name}")
 def rename_volume(state: MetaState, command: RenameVolume) -> Volume:
     volume = state.need_plain_volume(command.name, command.volume_id, "renamed")
     if command.new_name == volume.name:

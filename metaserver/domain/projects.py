@@ -1,0 +1,69 @@
+"""Which project owns a name or a record (docs/decisions/0043-projects.md).
+
+A project owns every name that begins with its own and a dot. Invariant: the volumes, snapshots and
+trash of a project are only in pools that it may use. Commands rely on this module, so it is a part
+of the log's format (R16). Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from curve_py.base.command_text import command_text
+from curve_py.base.types import name_prefix
+from metaserver.domain.results import Reason, RefusedError
+from metaserver.domain.snapshot_index import By
+from metaserver.domain.state import MetaState
+from metaserver.features.pools.records import Pool
+from metaserver.features.projects.records import Project
+from metaserver.features.volumes.records import Volume, plain_id
+
+RECORD_KINDS = (By.PREFIX_VOLUME, By.PREFIX_SNAPSHOT, By.PREFIX_TRASH)
+
+
+def project_of(state: MetaState, name: str) -> Project | None:
+    return state.projects.get(name_prefix(name)) if state.projects else None
+
+
+def need_project(state: MetaState, name: str) -> Project:
+    if name not in state.projects:
+        message = f"There is no project {name!r:.130}."
+        raise RefusedError(Reason.NOT_FOUND, message, "See: curve project list")
+    return state.projects[name]
+
+
+def owning_name(state: MetaState, record: Volume) -> str:
+    """The name that says whose the record is. Curve's own records belong to what they serve."""
+    if not record.hidden:
+        return record.name
+    if load := state.transfers.loads.get(record.volume_id):
+        return load.name
+    served_id = record.snapshot.volume_id if record.snapshot else record.copy_of
+    served = state.volumes.get(served_id or plain_id(record.volume_id))
+    if served is None or served is record:
+        return record.name
+    return owning_name(state, served)
+
+
+def owned_names(state: MetaState, project: str) -> Iterator[tuple[str, str]]:
+    """The kind and the name of all that a project of this name owns, or would own."""
+    for by, kind in zip(RECORD_KINDS, ("volume", "snapshot", "deleted volume"), strict=True):
+        for volume_id in state.snapshots.find(by, project):
+            yield kind, state.volumes[volume_id].name
+    tables: dict[str, Iterable[str]] = {
+        "policy": state.policies,
+        "mirror": state.mirrors,
+        "repository": state.repositories,
+    }
+    for kind, table in tables.items():
+        yield from ((kind, name) for name in sorted(table) if name_prefix(name) == project)
+
+
+def check_may_use(state: MetaState, name: str, pool: Pool) -> None:
+    """Raises RefusedError unless a volume of this name may be in the pool."""
+    if (project := project_of(state, name)) and not project.may_use(pool.name):
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Project '{project.name}' may not use pool '{pool.name}'.",
+            command_text("Choose a pool that `curve project show {}` lists.", project.name),
+        )
