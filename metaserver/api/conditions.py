@@ -25,6 +25,11 @@ def without_pool(_: MetaState, key: KeyRecord, _request: Any) -> None:
         forbid(key, "read what concerns all pools")
 
 
+def without_scope(_: MetaState, key: KeyRecord, _request: Any) -> None:
+    if key.scope:
+        forbid(key, "read what concerns all pools")
+
+
 def as_own_node(_: MetaState, key: KeyRecord, request: Any) -> None:
     if request.node_id != key.subject:
         forbid(key, f"act as node {request.node_id!r:.80}", "Give the service its key's node id.")

@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from google.protobuf.message import DecodeError
@@ -33,6 +34,7 @@ from metaserver.api import copies
 from metaserver.api.rpc import RPCS, SERVERS, UNDECLARED, check_call
 from metaserver.domain.event_texts import Text
 from metaserver.domain.key_scope import valid_key
+from metaserver.domain.projects import without_foreign_names
 from metaserver.domain.results import Reason, Refusal, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import named_volumes
@@ -62,7 +64,10 @@ def judging(key: str, state: MetaState | None = None, request: Any = None) -> It
         with _denying(key, state, request):
             yield
     except CurveError as error:
-        if record := state.keys.get(key) if state else None:
+        if state and (record := state.keys.get(key)):
+            if record.project:
+                hide = partial(without_foreign_names, state, record.project, asked=str(request))
+                error.message, error.remedy = hide(error.message), hide(error.remedy)
             error.remedy = remedy_for(record.role, record.pool, error.remedy)
         raise
 

@@ -7,6 +7,7 @@ of the log's format (R16). Thread: the asyncio loop.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 
 from curve_py.base.command_text import command_text
@@ -19,6 +20,8 @@ from metaserver.features.projects.records import Project
 from metaserver.features.volumes.records import Volume, plain_id
 
 RECORD_KINDS = (By.PREFIX_VOLUME, By.PREFIX_SNAPSHOT, By.PREFIX_TRASH)
+FOREIGN_NAME = "(another project's)"
+_DOTTED_NAME = re.compile(r"(?<![\w.-])[\w-]+\.[\w.@-]*\w")
 
 
 def project_of(state: MetaState, name: str) -> Project | None:
@@ -67,3 +70,17 @@ def check_may_use(state: MetaState, name: str, pool: Pool) -> None:
             f"Project '{project.name}' may not use pool '{pool.name}'.",
             command_text("Choose a pool that `curve project show {}` lists.", project.name),
         )
+
+
+def without_foreign_names(state: MetaState, project: str, text: str, asked: str = "") -> str:
+    """Hides the names of other projects in a sentence for this one.
+
+    A name that the reader has `asked` about stays. Hiding it would tell that its project exists.
+    """
+
+    def shown(found: re.Match[str]) -> str:
+        owner = project_of(state, found[0])
+        is_foreign = owner and owner.name != project and found[0] not in asked
+        return FOREIGN_NAME if is_foreign else found[0]
+
+    return _DOTTED_NAME.sub(shown, text)

@@ -21,7 +21,7 @@ from metaserver.domain.acyclic import untrack
 from metaserver.domain.lineage import Lineage
 from metaserver.domain.log_version import LOG_0_1, LOG_0_2
 from metaserver.domain.results import PostponedError, Reason, RefusedError
-from metaserver.domain.snapshot_index import By, SnapshotIndex, ids_after
+from metaserver.domain.snapshot_index import By, SnapshotIndex
 from metaserver.features.access.records import EndedToken, JoinTokenRecord, KeyRecord
 from metaserver.features.attachments.records import Node
 from metaserver.features.chunkservers.records import (
@@ -305,10 +305,6 @@ class MetaState:
                 if export.published
                 else command_text("End the export with `curve gateway unexport {}`.", volume.name),
             )
-
-    def volumes_after(self, volume_id: int, limit: int, pool_name: str = "") -> list[Volume]:
-        """In order of id."""
-        return [self.volumes[i] for i in ids_after(self.plain_ids_in(pool_name), volume_id, limit)]
 
     def in_table_order(self, volume_ids: Iterable[int]) -> Iterator[Volume]:
         """For released commands whose result depends on this order (R16). It reads no other record,

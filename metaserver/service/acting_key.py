@@ -89,9 +89,16 @@ def visible_ids(state: MetaState, by: By = By.POOL_VOLUME, pool_name: str = "") 
     return state.plain_ids if by is By.POOL_VOLUME else index.listed_ids
 
 
-def visible_count(state: MetaState, volume_ids: Collection[int]) -> int:
-    """How many of these volumes the acting key may see."""
-    return sum(is_visible(state, i) for i in volume_ids) if is_limited() else len(volume_ids)
+def provisioned_bytes(state: MetaState, pool: Pool) -> int:
+    """The sizes of the pool's volumes that the acting key may see."""
+    if project := own_project():
+        return state.prefix_bytes[project, pool.pool_id]
+    return state.provisioned_bytes[pool.pool_id]
+
+
+def visible_among(state: MetaState, volume_ids: Collection[int]) -> Collection[int]:
+    """Takes a table of plain volumes by their ids, such as that of the shares."""
+    return [i for i in visible_ids(state) if i in volume_ids] if is_limited() else volume_ids
 
 
 def is_policy_visible(policy: Policy) -> bool:

@@ -43,7 +43,7 @@ RPCS = {
         ListRepositories GetRepository UseRepository
         ListPolicies ListProtection EndToken
         ListTransfers ListTrash ListShares ListExports ScrubStores GetMirror
-        ListMirrors GetHealth GetPoolSpace""",
+        ListMirrors GetHealth GetPoolSpace GetProject ListProjects""",
     "APV": "ListEvents ListKeys",
     "AaPpVvW": "GetSnapshot ListSnapshots GetBackupNotes",
     "AaPpVvN": "GetVolumeConditions GetShare GetExport ListVolumes",
@@ -68,7 +68,8 @@ RPCS = {
         AssessLoss GetHistory ChooseHistory PutRepository DeleteRepository
         RemoveChunkserver SetMaintenance RemoveGateway ChangeMetaservers ScheduleMetadata
         ReadMetadata RestoreMetadata CreateKey RevokeKey ChangeSecurity IssueJoinToken
-        EnableFeature AdoptBackups OrderHost ListHosts RequestStop EndTurn TryConnections""",
+        EnableFeature AdoptBackups OrderHost ListHosts RequestStop EndTurn TryConnections
+        PutProject DeleteProject""",
     "": """RegisterChunkserver Heartbeat ReportDiskFault ReportMisses RecordRefusal GetKeyringState
         InstallKeyring AdmitNode GetHeardNodes GetLostMounts ReportFindings""",
 }

@@ -96,4 +96,4 @@ def test_a_new_metaserver_catches_up_and_its_backup_restores(large, volumes, tmp
     assert_backs_up_all(site, url, built)
     with site.connect() as client:
         assert content(client, "written") == DATA
-        client.snapshots().create([f"{built.volumes_after(0, volumes)[-1].name}@afterwards"])
+        client.snapshots().create([f"{built.volumes[built.plain_ids[-1]].name}@afterwards"])

@@ -23,7 +23,7 @@ from curve_py.proto import meta_pb2
 from curve_py.proto.common_pb2 import Empty
 from curve_py.service.callers import caller
 from metaserver.api import copies
-from metaserver.api.conditions import without_pool
+from metaserver.api.conditions import without_scope
 from metaserver.api.convert import request_id_of, seconds_left
 from metaserver.api.rpc import ALL, CLUSTER_ADMINS, SERVERS, VIEWERS, Calls, rpc, to
 from metaserver.domain.state import MetaState
@@ -67,7 +67,7 @@ class KeyCalls(Calls):
         await self._meta.change(CreateKey(request_id, key, request.enrol))
         return _message(self._state, need_key(self._state, request.name))
 
-    @rpc(to(*VIEWERS, when=without_pool))
+    @rpc(to(*VIEWERS, when=without_scope))
     async def ListKeys(self, request: pb.ListKeysRequest, _: Any) -> pb.KeyList:
         keys, after = (await self._replicator.read_barrier()).keys, request.after_name
         tokens = {each.name: each for each in self._tokens.listed()}

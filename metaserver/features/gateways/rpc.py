@@ -41,7 +41,7 @@ from metaserver.features.gateways.convert import (
 from metaserver.features.gateways.duties import Gateways
 from metaserver.features.gateways.records import Export
 from metaserver.features.volumes.records import Volume
-from metaserver.service.acting_key import is_visible, narrow
+from metaserver.service.acting_key import visible_among
 from metaserver.service.passes import in_slices
 
 _WAIT_SECONDS_MAX = 3.0  # well within one try of a client
@@ -111,7 +111,7 @@ class GatewayCalls(Calls):
         state, heartbeats = await self._replicator.read_barrier(), self._gateways.heartbeats
         gateways = gateway_messages(state, heartbeats)
         answer, size_bytes = pb.ListExportsResponse(gateways=gateways), 0
-        ids = sorted(i for i in state.exports if i > request.after_volume_id)
+        ids = sorted(i for i in visible_among(state, state.exports) if i > request.after_volume_id)
         async for volume_id in in_slices(ids):
             if volume_id not in state.exports:
                 continue
@@ -120,7 +120,6 @@ class GatewayCalls(Calls):
                 break
             answer.exports.append(self._export_message(state.volumes[volume_id]))
             size_bytes += answer.exports[-1].ByteSize()
-        narrow(answer.exports, lambda each: is_visible(state, each.volume_id))
         return answer
 
     @rpc(PROVISIONERS, VOLUME)

@@ -44,7 +44,7 @@ from metaserver.features.pools.records import (
     PoolSettings,
 )
 from metaserver.features.pools.space import filling_of
-from metaserver.service.acting_key import own_pool
+from metaserver.service.acting_key import own_project, provisioned_bytes, visible_ids, visible_pools
 from metaserver.service.health import Heard
 from metaserver.service.metaserver import error_of
 from metaserver.service.passes import until
@@ -185,8 +185,7 @@ class PoolCalls(Calls):
     @rpc(ALL)
     async def ListPools(self, request: pb.ListPoolsRequest, _: Any) -> pb.ListPoolsResponse:
         state = await self._replicator.read_barrier()
-        own = (each for each in state.pools.values() if own_pool() in ("", each.name))
-        heard = self._meta.health.live()
+        own, heard = visible_pools(state), self._meta.health.live()
         return pb.ListPoolsResponse(pools=[pool_message(state, each, heard) for each in own])
 
     def _pool_message(self, pool_id: int) -> pb.Pool:
@@ -215,6 +214,12 @@ def pool_message(state: MetaState, pool: Pool, heard: Heard) -> pb.Pool:
     space = filling_of(
         pool, state.copysets_of(pool), chunkservers, heard, provisioned, provisionable
     )
+    trash_ids, trash_bytes = (
+        visible_ids(state, By.POOL_TRASH, pool.name),
+        state.trash_bytes[pool.pool_id],
+    )
+    if own_project():
+        trash_bytes = sum(state.volumes[i].size_bytes for i in trash_ids)
     return pb.Pool(
         id=pool.pool_id,
         name=pool.name,
@@ -222,7 +227,7 @@ def pool_message(state: MetaState, pool: Pool, heard: Heard) -> pb.Pool:
         replica_count=pool.replica_count,
         state=forming,
         created_at_ms=pool.created_at_ms,
-        volume_count=state.volume_count(pool.pool_id),
+        volume_count=len(visible_ids(state, By.POOL_VOLUME, pool.name)),
         store_ids=sorted(held),
         failure_domain=pool.failure_domain.value,
         copysets_sharing_server=servers.copyset_count,
@@ -235,14 +240,14 @@ def pool_message(state: MetaState, pool: Pool, heard: Heard) -> pb.Pool:
         copysets_forming=pool.copyset_count - pool.usable_count,
         advised_copyset_count=advised_count(disks, pool.replica_count, others),
         settings=asdict(pool.settings),
-        provisioned_bytes=min(provisioned, QUOTA_MAX),
+        provisioned_bytes=min(provisioned_bytes(state, pool), QUOTA_MAX),
         used_bytes=space.used_bytes if space.is_known else None,
         free_bytes=space.free_bytes if space.is_known else None,
         disk_free_bytes=space.disk_free_bytes if space.is_known else None,
         capacity_bytes=quotas.capacity_bytes(state, pool),
         provisionable_bytes=provisionable and min(provisionable, QUOTA_MAX),
-        trash_count=len(state.snapshots.find(By.POOL_TRASH, pool.pool_id)),
-        trash_bytes=min(state.trash_bytes[pool.pool_id], QUOTA_MAX),
+        trash_count=len(trash_ids),
+        trash_bytes=min(trash_bytes, QUOTA_MAX),
         replicas_fewest=min(counts),
         replicas_most=max(counts),
         locality=pool.locality.value,

@@ -41,7 +41,7 @@ from metaserver.features.shares.convert import (
 from metaserver.features.shares.duties import Shares
 from metaserver.features.shares.records import Share, ShareDirectory
 from metaserver.features.volumes.rpc import create_volume_command
-from metaserver.service.acting_key import is_visible, narrow
+from metaserver.service.acting_key import visible_among
 from metaserver.service.passes import in_slices
 
 _PAGE_BYTES = 1024**2  # a page of ListShares ends with the share that takes it above this size
@@ -113,7 +113,7 @@ class ShareCalls(Calls):
         state, heartbeats = await self._replicator.read_barrier(), self._shares.heartbeats
         answer = pb.ListSharesResponse(servers=server_messages(state, heartbeats))
         size_bytes = 0
-        ids = sorted(i for i in state.shares if i > request.after_volume_id)
+        ids = sorted(i for i in visible_among(state, state.shares) if i > request.after_volume_id)
         async for volume_id in in_slices(ids):
             if volume_id not in state.shares:
                 continue
@@ -125,7 +125,6 @@ class ShareCalls(Calls):
                 add_details(message, heartbeats, state.shares[volume_id])
             answer.shares.append(message)
             size_bytes += message.ByteSize()
-        narrow(answer.shares, lambda each: is_visible(state, each.volume_id))
         return answer
 
     @rpc(PROVISIONERS, VOLUME_ID)

@@ -39,7 +39,7 @@ from metaserver.features.snapshots.retention_changes import (
 from metaserver.features.snapshots.taking import VolumeSnapshots
 from metaserver.features.volumes.commands.labelling import check_first_labels
 from metaserver.features.volumes.records import Volume, facts_of
-from metaserver.service.acting_key import own_pool
+from metaserver.service.acting_key import is_limited, visible_ids
 from metaserver.service.passes import in_slices
 from metaserver.service.premises import asks_about_loss, check_loss, require
 
@@ -208,8 +208,8 @@ def matching_ids(
     found = [state.snapshots.find(by, key) for by, key in filters.items() if key]
     if request.only_attached:
         found.append(sorted(state.snapshots.attached))
-    if pool := own_pool() or pool:
-        found.append(state.ids_in_pool(By.POOL_SNAPSHOT, pool))
+    if pool or is_limited():
+        found.append(visible_ids(state, By.POOL_SNAPSHOT, pool))
     return common_ids(*found) if found else state.snapshots.listed_ids
 
 

@@ -9,23 +9,24 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from curve_py.base import clock
-from curve_py.base.types import SPACE_PARTS_MAX
+from curve_py.base.types import SPACE_PARTS_MAX, name_prefix
 from curve_py.errors import NotFoundError
 from curve_py.proto import space_pb2 as pb
 from curve_py.records.by_name import message_from
 from curve_py.records.space import PoolSpace, SpacePart
 from metaserver.api.rpc import VIEWERS, Calls, rpc
 from metaserver.domain.layer_ports import SpaceGateway
+from metaserver.domain.projects import without_foreign_names
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import Touches
 from metaserver.features.pools.records import Pool
 from metaserver.features.space.counting import PoolCount, count_pool
 from metaserver.features.space.parts import Kind, Ledger
-from metaserver.service.acting_key import is_visible
+from metaserver.service.acting_key import is_visible, own_project
 from metaserver.service.passes import in_slices
 
 _FRESH_PARTS_MAX = 200  # a count with so few parts is not kept, unless it was slow
@@ -48,6 +49,8 @@ class SpaceCalls(Calls):
         if pool.pool_id not in self._counts:
             self._counts[pool.pool_id] = asyncio.create_task(self._count(state, pool))
         space = await asyncio.shield(self._counts[pool.pool_id])
+        if own_project():
+            space = await _of_project(self._state, space, own_project())
         end = request.skip + min(request.limit or SPACE_PARTS_MAX, SPACE_PARTS_MAX)
         parts = [
             message_from(pb.SpacePart, _visible(self._state, each))
@@ -97,6 +100,25 @@ async def _divide(state: MetaState, pool: Pool, count: PoolCount) -> PoolSpace:
         is_estimate=bool(count.uncounted),
         counted_at_ms=clock.now_ms(),
         bytes_by_kind=+bytes_by_kind,
+        part_count=len(parts),
+        parts=tuple(parts),
+    )
+
+
+async def _of_project(state: MetaState, space: PoolSpace, project: str) -> PoolSpace:
+    """The parts that have the project's names. Their notes may mention other projects' clones."""
+    parts = [
+        replace(each, note=without_foreign_names(state, project, each.note))
+        async for each in in_slices(space.parts)
+        if name_prefix(each.name) == project
+    ]
+    bytes_by_kind: Counter[str] = Counter()
+    for part in parts:
+        bytes_by_kind[part.kind] += part.used_bytes
+    return replace(
+        space,
+        used_bytes=None if space.used_bytes is None else bytes_by_kind.total(),
+        bytes_by_kind=bytes_by_kind,
         part_count=len(parts),
         parts=tuple(parts),
     )

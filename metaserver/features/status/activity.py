@@ -21,7 +21,7 @@ from metaserver.domain.ports import UnreachableError
 from metaserver.domain.state import MetaState
 from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.features.pools.records import Locality
-from metaserver.service.acting_key import is_visible, own_pool
+from metaserver.service.acting_key import acting_key, is_visible
 from metaserver.service.health import Health
 from metaserver.service.passes import in_slices
 from metaserver.service.replicator import Replicator
@@ -54,7 +54,7 @@ class ActivityMeter:
         self._last = pb.Activity()  # with all busy volumes, and without their names
         self._ranks: dict[int, int] = {}  # the position of each volume in it
         self._counters: Mapping[bytes, pb.IoCounters] = {}  # of the last reading
-        self._of_pool: dict[str, pb.Activity] = {}  # its parts, for the keys that have asked
+        self._of_scope: dict[str, pb.Activity] = {}  # its parts, for the keys that have asked
         self._fresh_until = 0.0
 
     async def get(self, volume_ids: Collection[int], limit: int) -> pb.Activity:
@@ -62,7 +62,8 @@ class ActivityMeter:
         async with self._reading:
             if clock.monotonic() >= self._fresh_until:
                 await self._read()
-            sums = await self._sums_of(own_pool()) if own_pool() else self._last
+            key = acting_key.get()
+            sums = await self._sums_of(key.scope) if key and key.scope else self._last
         last, state = self._last, self._replicator.state
         data_ids = (state.volumes[i].data_id for i in volume_ids if i in state.volumes)
         ranks = sorted(self._ranks[i] for i in data_ids if i in self._ranks)
@@ -82,20 +83,20 @@ class ActivityMeter:
             await asyncio.sleep(_FIRST_SECONDS)  # they have only now begun to count
             counters = await self._take_all()
         self._last = await self._summarize(counters)
-        self._counters, self._of_pool = counters, {}
+        self._counters, self._of_scope = counters, {}
         self._ranks = {each.volume_id: rank for rank, each in enumerate(self._last.volumes)}
         pause = max(_INTERVAL_SECONDS, _SECONDS_PER_STORE * len(counters))
         self._fresh_until = clock.monotonic() + min(pause, _INTERVAL_SECONDS_MAX)
 
-    async def _sums_of(self, pool: str) -> pb.Activity:
-        """The last reading without the I/O of other pools. The acting key is limited to `pool`."""
+    async def _sums_of(self, scope: str) -> pb.Activity:
+        """The last reading without the I/O of others. The acting key is limited to `scope`."""
         state = self._replicator.state
 
         def is_own(row: pb.VolumeIo) -> bool:
             volume = state.stored_as(row.volume_id)
             return volume is not None and is_visible(state, volume.volume_id)
 
-        if pool not in self._of_pool:
+        if scope not in self._of_scope:
             own = {
                 store_id: pb.IoCounters(
                     duration_ns=each.duration_ns,
@@ -103,8 +104,8 @@ class ActivityMeter:
                 )
                 async for store_id, each in in_slices(self._counters.items())
             }
-            self._of_pool[pool] = await self._summarize(own)
-        return self._of_pool[pool]
+            self._of_scope[scope] = await self._summarize(own)
+        return self._of_scope[scope]
 
     async def _summarize(self, counters: Mapping[bytes, pb.IoCounters]) -> pb.Activity:
         state = self._replicator.state

@@ -22,7 +22,15 @@ from metaserver.features.chunkservers.records import ChunkserverLife
 from metaserver.features.members.records import Member
 from metaserver.features.mirrors.rpc import visible_mirrors
 from metaserver.features.transfers.records import TransferKind
-from metaserver.service.acting_key import acting_key, is_task_visible, is_visible, own_pool
+from metaserver.service.acting_key import (
+    acting_key,
+    is_limited,
+    is_policy_visible,
+    is_task_visible,
+    is_visible,
+    visible_ids,
+    visible_pools,
+)
 from metaserver.service.passes import in_slices
 
 NAMES_MAX = 1000
@@ -41,7 +49,7 @@ class NameCalls(Calls):
         return pb.NameList(names=names)
 
     async def _candidates(self, state: MetaState, kind: str, prefix: str) -> Iterable[str]:
-        key, pool = acting_key.get(), own_pool()
+        key = acting_key.get()
         if key and key.role not in VIEWERS:
             is_asked = key.role is Role.NODE and kind == "volume"
             ways = (By.PUBLISHED_TO, By.ATTACHED_TO) if is_asked else ()
@@ -49,15 +57,15 @@ class NameCalls(Calls):
                 state, (i for by in ways for i in state.snapshots.find(by, key.subject))
             )
         stores = (s for s in state.chunkservers.values() if s.life is not ChunkserverLife.REMOVED)
-        keys = () if pool else state.keys.values()
+        keys = () if is_limited() else state.keys.values()
         nodes = (each.subject for each in keys if each.role is Role.NODE)
         match kind:
             case "volume":
-                return await _of(state, state.plain_ids_in(pool))
+                return await _of(state, visible_ids(state))
             case "snapshot":
                 return await _snapshots(state, prefix)
             case "trash":
-                return await _of(state, state.trash)
+                return await _of(state, visible_ids(state, By.POOL_TRASH))
             case "share":
                 return await _of(state, state.shares)
             case "export":
@@ -65,11 +73,11 @@ class NameCalls(Calls):
             case "gateway":
                 return state.gateways
             case "pool":
-                return (each.name for each in state.pools.values() if pool in ("", each.name))
+                return (each.name for each in visible_pools(state))
             case "mirror":
                 return (each.name for each in visible_mirrors(state))
             case "policy":
-                return (p.name for p in state.policies.values() if pool in ("", p.key_pool))
+                return (p.name for p in state.policies.values() if is_policy_visible(p))
             case "repository":
                 return (each.name for each in state.repositories.values() if may_use(key, each))
             case "task":

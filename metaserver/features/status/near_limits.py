@@ -21,7 +21,7 @@ from metaserver.features.policies.commands.policies import POLICIES_MAX
 from metaserver.features.repositories.records import PRIVATE_KEYS_MAX, REPOSITORIES_MAX
 from metaserver.features.shares.commands.shares import CLIENTS_MAX, DIRECTORIES_MAX
 from metaserver.features.snapshots.chain_keeper import ChainKeeper
-from metaserver.service.acting_key import is_visible, own_pool
+from metaserver.service.acting_key import is_limited, is_visible
 
 
 def near_limits(state: MetaState, chains: ChainKeeper, volumes_max: int) -> Iterator[pb.NearLimit]:
@@ -48,7 +48,7 @@ def _counts(state: MetaState) -> Iterator[tuple[str, str, int, int]]:
     for mirror in visible_mirrors(state):
         members = state.snapshots.find(By.MIRROR, mirror.name)
         yield "mirror_volumes", mirror.name, len(members), MIRROR_VOLUMES_MAX
-    if own_pool():
+    if is_limited():
         return
     yield "shares", "", len(state.shares), len(SHARE_PORTS)
     yield "policies", "", len(state.policies), POLICIES_MAX

@@ -6,7 +6,7 @@ import asyncio
 import os
 import socket
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice
 from typing import Any, TypeVar
@@ -64,11 +64,14 @@ from metaserver.features.transfers.records import DamagedBackup, Transfer, Trans
 from metaserver.features.transfers.workers import Workers
 from metaserver.features.trash.duties import TrashKeeper
 from metaserver.service.acting_key import (
+    is_limited,
     is_task_visible,
     is_visible,
     narrow,
-    own_pool,
-    visible_count,
+    own_project,
+    provisioned_bytes,
+    visible_among,
+    visible_ids,
     visible_pools,
 )
 from metaserver.service.unreadable import unreadable_messages
@@ -152,7 +155,7 @@ class StatusCalls(Calls):
         losses = await summarize_losses(state, self._meta.health)
         policy_troubles = await all_troubles(state, self._workers)
         pools = {each.pool_id: each for each in visible_pools(state)}
-        if own_pool():
+        if is_limited():
             by_pool = {i: each for i, each in by_pool.items() if i in pools}
         counts = sum(by_pool.values(), CopysetCounts())
         stalls = (each for i, each in self._meta.health.stalls.current() if is_visible(state, i))
@@ -162,9 +165,9 @@ class StatusCalls(Calls):
             leader=self._node_status(),
             chunkservers=servers,
             pools=[pool_message(state, pool, heard) for pool in pools.values()],
-            volume_count=len(state.plain_ids_in(own_pool())),
-            volume_bytes=sum(state.provisioned_bytes[i] for i in pools),
-            attachment_count=sum(state.attachment_counts[i] for i in pools),
+            volume_count=len(visible_ids(state)),
+            volume_bytes=sum(provisioned_bytes(state, each) for each in pools.values()),
+            attachment_count=_attachment_count(state, pools),
             deletions_pending=sum(len(state.deletions_by_pool().get(i, ())) for i in pools),
             capacity_bytes=max(
                 usable_bytes, used_bytes
@@ -181,9 +184,9 @@ class StatusCalls(Calls):
             snapshots=snapshot_summary(state),
             transfers=_transfer_summary(state, self._workers, self._backup_notes.shown()),
             near_limits=near_limits(state, self._chains, _TROUBLES_MAX),
-            share_count=visible_count(state, state.shares),
+            share_count=len(visible_among(state, state.shares)),
             gateway_count=len(state.gateways),
-            export_count=visible_count(state, state.exports),
+            export_count=len(visible_among(state, state.exports)),
             losses=losses,
             data_losses=_data_losses(state),
             policy_troubles=policy_troubles,
@@ -252,7 +255,7 @@ class StatusCalls(Calls):
             contradicted=view.contradicted,
             awaits_restore=replicator.is_to_be_restored,
             configured_cluster_id=self._meta.configured_cluster_id,
-            volume_count=len(state.plain_ids_in(own_pool())),
+            volume_count=len(visible_ids(state)),
             pid=os.getpid(),
             hostname=socket.gethostname(),
             helm_release=own_release(),
@@ -327,7 +330,7 @@ def snapshot_summary(state: MetaState) -> snapshot_pb2.SnapshotSummary:
         for schedule in volumes[i].schedules
         if schedule.failure and not schedule.policy
     )
-    listed_ids = state.ids_in_pool(By.POOL_SNAPSHOT, own_pool()) if own_pool() else index.listed_ids
+    listed_ids = visible_ids(state, By.POOL_SNAPSHOT)
     damaged_ids = sorted(i for i in index.damaged if is_visible(state, i))
     return snapshot_pb2.SnapshotSummary(
         snapshot_count=len(listed_ids),
@@ -394,24 +397,33 @@ def _stands_alone(state: MetaState, task: Transfer) -> bool:
 
 
 def _is_own(state: MetaState, name: str) -> bool:
-    if not own_pool():
+    if not is_limited():
         return True
     volume = state.find_volume(name, 0)
     return volume is not None and is_visible(state, volume.volume_id)
 
 
-def _narrow_recovery(recovery: pb.RecoveryProgress) -> None:
+def _attachment_count(state: MetaState, pool_ids: Iterable[int]) -> int:
+    if not own_project():
+        return sum(state.attachment_counts[i] for i in pool_ids)
+    attached_ids = (i for i in state.snapshots.attached if is_visible(state, i))
+    return sum(len(state.volumes[i].attachments) for i in (*visible_ids(state), *attached_ids))
+
+
+def _narrow_recovery(recovery: pb.RecoveryProgress, pool_names: Container[str]) -> None:
     """Each note has its need at the same position, so the two lists lose the same items."""
     needs = dict(zip(recovery.notes, recovery.needs, strict=True))
-    narrow(recovery.notes, lambda note: needs[note].pool in ("", own_pool()))
-    narrow(recovery.needs, lambda need: need.pool in ("", own_pool()))
+    narrow(recovery.notes, lambda note: needs[note].pool in pool_names)
+    narrow(recovery.needs, lambda need: need.pool in pool_names)
 
 
 def _narrow_status(state: MetaState, answer: pb.ClusterStatus) -> None:
     pool_ids = {each.id for each in answer.pools}
     narrow(answer.losses.lost, lambda each: each.pool_id in pool_ids)
     narrow(answer.losses.blocked, lambda each: each.pool_id in pool_ids)
-    _narrow_recovery(answer.recovery)
+    _narrow_recovery(answer.recovery, {"", *(each.name for each in answer.pools)})
     narrow(answer.transfers.orphaned.orders, lambda each: _is_own(state, each.volume))
-    if own_pool():
+    if is_limited():
         answer.transfers.orphaned.omitted_count = 0
+    if own_project():  # the operator's findings can name any team's policies and claims
+        answer.operator_report.ClearField("findings")

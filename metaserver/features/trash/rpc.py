@@ -12,7 +12,7 @@ from metaserver.api.rpc import PROVISIONERS, VIEWERS, Calls, rpc
 from metaserver.domain.snapshot_index import By, common_ids, ids_after
 from metaserver.domain.touches import TRASHED, UNTRASHED, Touches
 from metaserver.features.trash.commands import PurgeVolume, RestoreVolume
-from metaserver.service.acting_key import own_pool
+from metaserver.service.acting_key import visible_ids, visible_pools
 
 _PAGE_MAX = 200
 
@@ -25,9 +25,8 @@ class TrashCalls(Calls):
         if request.pool_name and pool is None:
             raise NotFoundError(f"There is no pool '{request.pool_name}'.", "See: curve pool list")
         limit, after = min(request.limit or _PAGE_MAX, _PAGE_MAX), request.after_volume_id
-        name = own_pool() or request.pool_name
-        pools = (each for each in state.pools.values() if name in ("", each.name))
-        lists = [state.snapshots.find(By.POOL_TRASH, each.pool_id) for each in pools]
+        pools = (each.name for each in visible_pools(state) if request.pool_name in ("", each.name))
+        lists = [visible_ids(state, By.POOL_TRASH, each) for each in pools]
         if request.name:
             namesakes = state.snapshots.find(By.TRASH_NAME, request.name)
             lists = [common_ids(each, namesakes) for each in lists]

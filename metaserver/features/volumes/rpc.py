@@ -21,7 +21,7 @@ from metaserver.api.conditions import assigned, is_assigned, not_of_other_nodes,
 from metaserver.api.convert import check_reference, request_id_of, seconds_left, volume_message
 from metaserver.api.rpc import MOUNTERS, PROVISIONERS, VIEWERS, Calls, rpc, to
 from metaserver.domain.data_loss import has_loss_marks
-from metaserver.domain.key_scope import check_writer
+from metaserver.domain.key_scope import check_writer, reaches
 from metaserver.domain.ports import UnreachableError
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.results import RefusedError
@@ -41,7 +41,7 @@ from metaserver.features.volumes.commands.renaming import RenameVolume
 from metaserver.features.volumes.commands.sector_size import SetSectorSize
 from metaserver.features.volumes.records import Volume, VolumeContent
 from metaserver.features.volumes.resize import resize
-from metaserver.service.acting_key import acting_key, default_pool, own_pool
+from metaserver.service.acting_key import acting_key, default_pool, visible_ids
 from metaserver.service.clocks import Clocks
 from metaserver.service.metaserver import error_of
 from metaserver.service.passes import in_slices
@@ -98,7 +98,7 @@ class VolumeCalls(Calls):
             message = volume_message(state, volume)
             # A fenced node needs the ids of other volumes, to recognize its stale NVMe connections.
             is_hidden = key and key.role is Role.NODE and not is_assigned(state, key, volume)
-            if own_pool() in ("", message.pool_name):
+            if key is None or reaches(state, key, volume):
                 answer.volumes.append(
                     pb.Volume(id=message.id, uuid=message.uuid) if is_hidden else message
                 )
@@ -113,10 +113,8 @@ class VolumeCalls(Calls):
         state = await self._replicator.read_barrier()
         if request.node_id:
             ids = state.snapshots.find(By.ATTACHED_TO, request.node_id)
-        elif request.volume_ids:
-            ids = state.plain_ids_in(own_pool())
         else:
-            return state.volumes_after(request.after_volume_id, limit, own_pool())
+            ids = visible_ids(state)
         if request.volume_ids:
             ids = common_ids(ids, sorted(set(request.volume_ids)))
         return [state.volumes[i] for i in ids_after(ids, request.after_volume_id, limit)]

@@ -145,7 +145,7 @@ class Meter:
         """`call` is the method, and then perhaps the name of a variant in brackets."""
         self._begin(call)
         name = call.partition(" ")[0]
-        request = _request_class(name)(**fields)
+        request = request_class(name)(**fields)
         try:
             if name == "WatchVolumeMap":
                 async with contextlib.aclosing(
@@ -183,7 +183,7 @@ class Meter:
         assert "curve_pool_volumes" in (await self.cluster.get(0, "/metrics")).text
 
 
-def _request_class(method):
+def request_class(method):
     for name in _SERVICES:
         service = meta_pb2.DESCRIPTOR.pool.FindServiceByName(f"curve.v1.{name}")
         if found := service.methods_by_name.get(method):

@@ -59,7 +59,7 @@ class Operator(World):
         assert vars(again.snapshots) == vars(state.snapshots)
         for name in ("trash", "provisioned_bytes", "deleted_pools", "_volume_id_of_name"):
             assert getattr(again, name) == getattr(state, name)
-        assert again.volumes_after(0, 99) == state.volumes_after(0, 99)
+        assert (again.volumes, again.plain_ids) == (state.volumes, state.plain_ids)
 
 
 @pytest.fixture

@@ -21,7 +21,9 @@ METHODS = [
     for method in service.methods
     if service.name != "KeyringService"  # every server has it, and no key may call it
 ]
-REFERENCE = re.compile(r"(volume|snapshot|source|base)_(ids?|name)|pool_name|transfer_id|name")
+REFERENCE = re.compile(
+    r"(volume|snapshot|source|base)_(ids?|name)|pool_name|transfer_id|(new_)?name"
+)
 # These fields look like references to a volume, a pool or a task, and need no check of the pool.
 UNCHECKED = {
     # The name of something else, or a filter within the key's pool (ListTrash).

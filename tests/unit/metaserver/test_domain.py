@@ -31,6 +31,7 @@ from metaserver.domain.command import Command
 from metaserver.domain.fencing import REVOKED_MAX, revoked_max
 from metaserver.domain.placement import ImpossiblePlacementError, domain_of, place
 from metaserver.domain.results import Reason, Refusal
+from metaserver.domain.snapshot_index import ids_after
 from metaserver.domain.state import MetaState
 from metaserver.domain.state_file import Capture, restore
 from metaserver.features.attachments.commands.attaching import (
@@ -559,9 +560,9 @@ def test_volumes_of_a_pool_have_ids_in_a_row(state: MetaState) -> None:
         volume = run(state, replace(create(f"v{number}", number + 1), pool_name=pool))
         ids[pool].append(volume.volume_id)
     assert ids == {"default": [1, 5, 6, 7, 11], "own": [2, 3, 4, 8, 9]}
-    assert [v.volume_id for v in state.volumes_after(0, 20)] == [1, 2, 3, 4, 5, 6, 7, 8, 9, 11]
+    assert state.plain_ids == [1, 2, 3, 4, 5, 6, 7, 8, 9, 11]
     run(state, DeleteVolume(b"d" * 16, "", 3, False))
-    assert [v.volume_id for v in state.volumes_after(1, 3)] == [2, 4, 5]
+    assert ids_after(state.plain_ids, 1, 3) == [2, 4, 5]
 
 
 def test_ten_thousand_volumes_cost_the_same_work_each(state: MetaState) -> None:
@@ -584,4 +585,4 @@ def test_ten_thousand_volumes_cost_the_same_work_each(state: MetaState) -> None:
     for number in order:
         run(state, create(f"v{number}", number))
     assert Counting.looks == 0
-    assert [v.volume_id for v in state.volumes_after(5000, 3)] == [5001, 5002, 5003]
+    assert ids_after(state.plain_ids, 5000, 3) == [5001, 5002, 5003]

@@ -158,7 +158,9 @@ class BeginSnapshots(Command[SnapshotsTaken]):
     token: int = 0  # of the mirror that `schedule` names
 
 
-SNAPSHOTTED = Touches(names=("snapshots.volume_name",), ids=("snapshots.volume_id",))
+SNAPSHOTTED = Touches(
+    names=("snapshots.volume_name",), ids=("snapshots.volume_id",), own_names=("group",)
+)
 
 
 @handles(BeginSnapshots, SNAPSHOTTED, fates.NAMES, QUIET, asked=True)

@@ -77,7 +77,7 @@ def test_a_group_appears_at_once_and_is_not_counted_as_volumes(world):
     assert taken[0].snapshot.serial != taken[1].snapshot.serial
     assert taken[1].placement_id == world.get("a").placement_id
     state = world.state
-    assert [v.name for v in state.volumes_after(0, 10)] == ["a", "b"]
+    assert [state.volumes[i].name for i in state.plain_ids] == ["a", "b"]
     assert (state.plain_volume_count, state.volume_count(1), state.volume_bytes) == (2, 2, 2 * GIB)
 
 
