@@ -84,6 +84,11 @@ class Meter:
     def costs(self):
         return {name: Counter(map(self._kinds.get, read)) for name, read in self._read.items()}
 
+    @property
+    def is_in_call(self):
+        """False within a duty."""
+        return not _duty.get()
+
     def assemble(self, *arguments):
         async def named(duty):
             _duty.set(f"duty {getattr(duty, 'func', duty).__qualname__}")

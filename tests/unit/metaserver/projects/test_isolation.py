@@ -1,8 +1,8 @@
 """Walks through every RPC and route with a key of the project shop, against two other projects.
 
 Each text field gets each name of the project zebra in turn, and each id field each id of okapi. No
-answer may have a name of okapi or a label of either, and nothing of theirs may change. A new RPC that
-a project's key may call must declare what it touches, or be listed in UNDECLARED.
+answer may have a name of okapi or a label of either, and nothing of theirs may change. A new RPC
+that a project's key may call must declare what it touches, or be listed in UNDECLARED.
 """
 
 import asyncio
