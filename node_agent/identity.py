@@ -15,6 +15,7 @@ from pathlib import Path
 
 from curve_py.base.files import write_durably
 from curve_py.client import AttachmentInfo
+from curve_py.rules.holders import is_exporter
 
 _HOLDER_CHARACTERS_MAX = 128
 _OLDER = "older"
@@ -34,7 +35,7 @@ class Identity:
 
     def is_of_node(self, attachment: AttachmentInfo) -> bool:
         """Made by this agent, or by another one that calls its node the same."""
-        return attachment.node_id == self.node_id
+        return attachment.node_id == self.node_id and not is_exporter(attachment.holder)
 
     def owns(self, attachment: AttachmentInfo) -> bool:
         if not self.is_of_node(attachment):

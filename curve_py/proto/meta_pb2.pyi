@@ -1908,7 +1908,7 @@ class RegisterNodeRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., node_id: _Optional[str] = ..., zone: _Optional[str] = ..., volumes_max: _Optional[int] = ...) -> None: ...
 
 class PublishVolumeRequest(_message.Message):
-    __slots__ = ("header", "volume_id", "node_id", "mode", "single_node", "nvme_host", "raw")
+    __slots__ = ("header", "volume_id", "node_id", "mode", "single_node", "nvme_host", "raw", "migrate", "steal")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1916,6 +1916,8 @@ class PublishVolumeRequest(_message.Message):
     SINGLE_NODE_FIELD_NUMBER: _ClassVar[int]
     NVME_HOST_FIELD_NUMBER: _ClassVar[int]
     RAW_FIELD_NUMBER: _ClassVar[int]
+    MIGRATE_FIELD_NUMBER: _ClassVar[int]
+    STEAL_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     volume_id: int
     node_id: str
@@ -1923,7 +1925,9 @@ class PublishVolumeRequest(_message.Message):
     single_node: bool
     nvme_host: _gateway_pb2.HostAccess
     raw: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., node_id: _Optional[str] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., single_node: _Optional[bool] = ..., nvme_host: _Optional[_Union[_gateway_pb2.HostAccess, _Mapping]] = ..., raw: _Optional[bool] = ...) -> None: ...
+    migrate: bool
+    steal: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., node_id: _Optional[str] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., single_node: _Optional[bool] = ..., nvme_host: _Optional[_Union[_gateway_pb2.HostAccess, _Mapping]] = ..., raw: _Optional[bool] = ..., migrate: _Optional[bool] = ..., steal: _Optional[bool] = ...) -> None: ...
 
 class UnpublishVolumeRequest(_message.Message):
     __slots__ = ("header", "volume_id", "node_id", "unless_in_use")

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import re
 
+from curve_py.base.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER, VHOST_USER_EXPORT_HOLDER
+
 _PID = re.compile(r" pid ([0-9]{1,9})(?= |$)")
 
 
@@ -19,6 +21,11 @@ def pid_of(holder: str) -> int | None:
 def is_task(holder: str) -> bool:
     """Whether a worker holds the attachment for a backup, a load or a mirror."""
     return bool(re.match(r"task [0-9]+ \(", holder))
+
+
+def is_exporter(holder: str) -> bool:
+    """Whether a process of `curve volume export` holds the attachment."""
+    return holder.startswith((EXPORT_HOLDER, NVME_EXPORT_HOLDER, VHOST_USER_EXPORT_HOLDER))
 
 
 def is_same_program(holder: str, other: str) -> bool:

@@ -69,9 +69,16 @@ def oldest(volume: Volume) -> Attachment:
 
 
 def without_attachments(volume: Volume, remaining: tuple[Attachment, ...]) -> Volume:
-    """Keeps only the `remaining` attachments, and raises the fence to shut out the others (R12)."""
+    """Keeps only the `remaining` attachments, and raises the fence to shut out the others (R12).
+
+    A node that leaves a live migration loses its publication too, so that it cannot come back.
+    """
     if remaining == volume.attachments:
         return volume
+    if volume.is_changing_nodes:
+        left = {a.node_id for a in volume.attachments if a not in remaining}
+        kept = tuple(p for p in volume.publications if p.node_id not in left)
+        volume = replace(volume, publications=kept)
     return replace(
         volume,
         fence=raised(volume.fence, (a.epoch for a in remaining), volume.fence.ceiling),

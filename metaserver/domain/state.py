@@ -172,7 +172,7 @@ class MetaState:
         self.unmatched: set[int] = set()  # volumes that changed since policies were matched to them
         self.attachment_count = 0
         self.attachment_counts: Counter[int] = Counter()  # by pool
-        self.migrating: set[int] = set()  # volumes with two exclusive attachments
+        self.migrating: set[int] = set()  # volumes with two exclusive attachments or publications
         self.export_changes: Counter[str] = Counter()  # by gateway, for polls that wait
         self._exports_of_gateway: dict[str, set[int]] = {}
         self._volume_id_of_name: dict[str, int] = {}  # without the snapshots that users see
@@ -448,7 +448,7 @@ class MetaState:
             self.trash_bytes[volume.pool_id] += sign * volume.size_bytes
         self.attachment_count += sign * len(volume.attachments)
         self.attachment_counts[volume.pool_id] += sign * len(volume.attachments)
-        if volume.attachments and volume.exclusive_attachments[1:]:
+        if (volume.attachments and volume.exclusive_attachments[1:]) or volume.is_changing_nodes:
             (self.migrating.add if sign > 0 else self.migrating.discard)(volume.volume_id)
 
     def _unlist(self, volume: Volume) -> None:

@@ -421,3 +421,61 @@ def test_hosts_with_only_a_key_migrate_and_persist():
         cluster.signal("metaserver-1", signal.SIGCONT)
         eventually(link.exists)
         assert reads(link, 1)
+
+
+def test_hosts_with_only_node_keys_migrate_and_take_over(tmp_path):
+    with keyed_cluster() as cluster, contextlib.ExitStack() as stack:
+        cluster.root.create_pool("other", copyset_count=2)
+        provisioner = cluster.client("provisioner", "provisioner")
+        volumes, hosts = provisioner.volumes(), {}
+        for host in "ab":
+            cluster.client(host, "node", subject=host)
+            node = Node(cluster.directory, host, cluster.key_file(host))
+            hosts[host] = stack.enter_context(contextlib.closing(node))
+
+        def curve(key, *words, succeeds=True):
+            agent = [f"CURVE_AGENT={hosts[key].agent.socket}"] if key in hosts else []
+            prefix = ["env", f"CURVE_SECRET_FILE={cluster.key_file(key)}", *agent]
+            done = cluster.run("volume", *words, prefix=prefix)
+            assert (done.returncode == 0) == succeeds, done.stdout + done.stderr
+            return json.loads(done.stdout) if succeeds else done.stdout + done.stderr
+
+        def published():
+            return [each.node_id for each in volumes.get("vm").publications]
+
+        volumes.create("vm", "16MiB", sector_size=512)
+        volumes.publish("vm", "a")
+        old = curve("a", "attach", "vm")["device"]["device"]
+        assert curve("provisioner", "publish", "vm", "--node", "b", "--migrate")["changed"]
+        new = curve("b", "attach", "vm", "--migrate", "--persist")["device"]["device"]
+        write(old, 1)
+        assert reads(new, 1)
+        hosts["b"].kill_worker()
+        volumes.move("vm", "other")
+        leader = cluster.described.metaservers.index(cluster.metaservers()[-1])
+        cluster.crash(f"metaserver-{leader + 1}")
+        write(new, 2)
+        assert reads(old, 2)
+        assert published() == ["a", "b"]
+        curve("a", "detach", "vm")
+        assert published() == ["b"]
+        curve("a", "attach", "vm", "--steal", succeeds=False)
+
+        # The guest goes back to an export, twice without success.
+        for how in (["--nbd", f"unix:{tmp_path}/n"], ["--vhost-user", str(tmp_path / "v")]):
+            volumes.publish("vm", "a", migrate=True)
+            stack.callback(cluster.run, "volume", "unexport", "vm", "--force")
+            export = curve("a", "export", "vm", "--migrate", *how)["export"]
+            if how[0] == "--nbd":
+                write(export["uri"], 3)
+            assert reads(new, 3)
+            curve("a", "unexport", "vm")
+            assert published() == ["b"]
+
+        takeover = {"node": "a", "steal": True}
+        cluster.up()
+        assert cluster.api(provisioner)("POST /volumes/vm/publish", takeover).is_success
+        assert fails(f"qemu-io -f raw -t none -c 'write -P 4 512 512' '{new}'")
+        assert reads(curve("a", "attach", "vm")["device"]["device"], 3)
+        curve("b", "detach", "vm", "--force")
+        curve("b", "attach", "vm", "--steal", succeeds=False)

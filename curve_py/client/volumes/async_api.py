@@ -13,7 +13,7 @@ from curve_py.client.core.calls import run_async
 from curve_py.client.core.requests import get_volume
 from curve_py.client.volumes import operations
 from curve_py.client.volumes.conditions import VolumeCondition, get_conditions
-from curve_py.records.volumes import VolumeInfo, VolumeUsage
+from curve_py.records.volumes import AttachMode, VolumeInfo, VolumeUsage
 
 if TYPE_CHECKING:
     from curve_py.client.volumes.checks import CopysetCheck
@@ -213,6 +213,32 @@ class AsyncVolumes(AsyncVolumeOpener):
     ) -> VolumeInfo:
         """Sets these labels, and removes those with the keys in `remove`. The others stay."""
         return await run_async(self._client, operations.label_volume(name, labels, remove))
+
+    async def publish(
+        self,
+        name: str,
+        node_id: str,
+        mode: AttachMode | str = AttachMode.EXCLUSIVE,
+        *,
+        migrate: bool = False,
+        steal: bool = False,
+    ) -> VolumeInfo:
+        """Permits a node to attach the volume with its own key. `migrate` admits it beside the
+        present node until either detaches. `steal` unpublishes and fences the present node.
+        """
+        from curve_py.client.volumes import publishing
+
+        return await run_async(
+            self._client, publishing.publish(name, node_id, mode, migrate, steal)
+        )
+
+    async def unpublish(
+        self, name: str, node_id: str = "", *, force: bool = False
+    ) -> Sequence[str]:
+        """Takes the volume from one node or all, and returns them. One in use needs `force`."""
+        from curve_py.client.volumes import publishing
+
+        return await run_async(self._client, publishing.unpublish(name, node_id, force))
 
     async def rename(self, name: str, new_name: str) -> VolumeInfo:
         """Renames the volume and its snapshots. Its id, UUID and data stay."""

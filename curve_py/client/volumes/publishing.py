@@ -11,12 +11,17 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.records.volumes import MODE_TO_PROTO, AttachMode, VolumeInfo, attach_mode, volume_info
 
 
-def publish(name: str, node_id: str, mode: AttachMode | str) -> Operation[VolumeInfo]:
+def publish(
+    name: str, node_id: str, mode: AttachMode | str, migrate: bool = False, steal: bool = False
+) -> Operation[VolumeInfo]:
     """A snapshot is always published read-only."""
     wanted = MODE_TO_PROTO[attach_mode(mode, name)]
     volume = yield from get_volume(name)
-    request = pb.PublishVolumeRequest(volume_id=volume.volume_id, node_id=node_id, mode=wanted)
-    return volume_info((yield Rpc("PublishVolume", request)))
+    request = pb.PublishVolumeRequest(
+        volume_id=volume.volume_id, node_id=node_id, mode=wanted, migrate=migrate, steal=steal
+    )
+    rpc = Rpc("PublishVolume", request, FENCE_SECONDS) if steal else Rpc("PublishVolume", request)
+    return volume_info((yield rpc))
 
 
 def unpublish(name: str, node_id: str, force: bool) -> Operation[list[str]]:

@@ -20,6 +20,6 @@ def _long_migration(name: str) -> Draft:
         f"Two hosts can still write volume '{name}', long after its live migration began.",
         do(
             run("volume show", name),
-            investigate("detach or unexport it on the host without the guest"),
+            investigate("detach, unexport or unpublish it on the host without the guest"),
         ),
     )

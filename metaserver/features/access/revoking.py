@@ -67,7 +67,7 @@ class Revoking:
 
 
 def _publications(state: MetaState, key: KeyRecord) -> Iterator[UnpublishShare | UnpublishVolume]:
-    """Those of NFS and NVMe that the node loses with this key."""
+    """Those of NFS, NVMe and live migrations that the node loses with this key."""
     if key.role is not Role.NODE:
         return
     node = key.subject
@@ -80,5 +80,6 @@ def _publications(state: MetaState, key: KeyRecord) -> Iterator[UnpublishShare |
             if client.node_id == node:
                 yield UnpublishShare(new_uuid(), share.volume_id, client.directory_id, node)
     for volume_id in sorted(state.snapshots.find(By.PUBLISHED_TO, node)):
-        if volume_id in state.exports and is_lost(volume_id):
+        is_changing_nodes = state.volumes[volume_id].is_changing_nodes
+        if (volume_id in state.exports or is_changing_nodes) and is_lost(volume_id):
             yield UnpublishVolume(new_uuid(), volume_id, node)

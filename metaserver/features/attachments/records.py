@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from curve_py.base.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER, VHOST_USER_EXPORT_HOLDER
+from curve_py.rules.holders import is_exporter
 
 # In logs from before the leader said how long a node's id may be.
 NODE_CHARACTERS_MAX_FORMERLY = 192
@@ -44,7 +44,7 @@ class Attachment:
     holder: str
     attached_at_ms: int
     fence_seq: int  # active once the volume's fenced_seq has reached it
-    # The node whose agent has attached the volume. A node has at most one attachment of a volume.
+    # The node whose agent or key has attached it. A node has at most one attachment of a volume.
     node_id: str = ""
     key: str = ""  # the key that has attached it; empty for the cluster's secret
     was_joined: bool = False  # a live migration has added a second writer beside it
@@ -55,7 +55,7 @@ class Attachment:
 
     @property
     def is_of_exporter(self) -> bool:
-        return self.holder.startswith((EXPORT_HOLDER, NVME_EXPORT_HOLDER, VHOST_USER_EXPORT_HOLDER))
+        return is_exporter(self.holder)
 
     @property
     def agent(self) -> tuple[str, str]:
@@ -80,7 +80,7 @@ class Publication:
 
     node_id: str
     mode: AttachMode  # the most that it may attach
-    single_node: bool  # no other node may have a publication of the volume
+    single_node: bool  # no other node has a publication, except in a live migration
     published_at_ms: int
 
 

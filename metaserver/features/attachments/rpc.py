@@ -14,6 +14,7 @@ from curve_py.errors import FencedError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
 from curve_py.proto.gateway_pb2 import HostAccess
+from curve_py.rules.holders import is_exporter
 from curve_py.service.callers import caller
 from metaserver.api.conditions import as_own_node
 from metaserver.api.convert import (
@@ -94,6 +95,13 @@ def own_stall(state: MetaState, key: KeyRecord, request: Any) -> None:
         forbid(key, "report for another client's attachment")
 
 
+def _node_of(key: KeyRecord | None, request: pb.AttachVolumeRequest) -> str:
+    """An export that has a node's key acts as that node."""
+    if key and key.role is Role.NODE and is_exporter(request.holder):
+        return request.node_id or key.subject
+    return request.node_id
+
+
 def attachable(state: MetaState, key: KeyRecord, request: Any) -> None:
     command = AttachVolume(
         request_id=b"",
@@ -103,9 +111,10 @@ def attachable(state: MetaState, key: KeyRecord, request: Any) -> None:
         mode=mode_of(request.mode),
         holder=request.holder,
         refuse_when_attached=not request.steal,
-        node_id=request.node_id,
+        node_id=_node_of(key, request) if state.log_version >= LOG_0_7 else request.node_id,
         continues=request.continues_attachment_id,
         gateway=request.gateway,
+        migrate=request.migrate,
     )
     check_attach(state, key, command)
 
@@ -116,6 +125,15 @@ def _check_place(request: pb.AttachVolumeRequest | pb.WatchVolumeMapRequest) -> 
             f"A client's host and zone have at most {NODE_CHARACTERS_MAX} characters.",
             "Set CURVE_HOST and CURVE_ZONE to names that `curve chunkserver list` shows.",
         )
+
+
+def _check_hand_over(request: pb.PublishVolumeRequest) -> None:
+    if request.migrate and request.steal:
+        raise InvalidError("A migration takes the volume from nobody.", "Leave out `steal`.")
+    if request.migrate and mode_of(request.mode) is not AttachMode.EXCLUSIVE:
+        raise InvalidError("Only an exclusive publication can migrate.", "Leave out `migrate`.")
+    if (request.migrate or request.steal) and request.HasField("nvme_host"):
+        raise InvalidError("An NVMe host cannot migrate or steal a volume.", "Unpublish it first.")
 
 
 def map_message(encoded: EncodedMap) -> pb.VolumeMap:
@@ -177,7 +195,7 @@ class AttachmentCalls(Calls):
             mode=mode_of(request.mode),
             holder=request.holder,
             refuse_when_attached=not request.steal,
-            node_id=request.node_id,
+            node_id=_node_of(key, request),
             published=request.published,
             continues=request.continues_attachment_id,
             gateway=request.gateway,
@@ -261,7 +279,10 @@ class AttachmentCalls(Calls):
             node_id=request.node_id,
             mode=mode_of(request.mode),
             single_node=request.single_node,
+            migrate=request.migrate,
+            steal=request.steal,
         )
+        _check_hand_over(request)
         if self._state.restoration:
             for node_id in outdated_nodes(await self._replicator.read_barrier(), command):
                 ending = UnpublishVolume(b"", request.volume_id, node_id)
@@ -272,6 +293,8 @@ class AttachmentCalls(Calls):
             await self._publish_export(command, request.nvme_host, seconds_left(context))
         else:
             await self._attachments.publish(command)
+        if command.steal:
+            await self._meta.shut_out(command.volume_id, seconds_left(context))
         volume = await self._meta.get_volume("", request.volume_id)
         return self._volume_message(volume)
 

@@ -350,7 +350,10 @@ def _data_losses(state: MetaState) -> pb.DataLosses:
 
 def _long_migrations(state: MetaState) -> Iterator[str]:
     for volume in map(state.volumes.__getitem__, sorted(state.migrating)):
-        began_at_ms = volume.exclusive_attachments[-1].attached_at_ms
+        if volume.is_changing_nodes:
+            began_at_ms = max(each.published_at_ms for each in volume.publications)
+        else:
+            began_at_ms = volume.exclusive_attachments[-1].attached_at_ms
         is_long = clock.now_ms() - began_at_ms > 1000 * LONG_MIGRATION_SECONDS
         if is_long and is_visible(state, volume.volume_id):
             yield volume.name

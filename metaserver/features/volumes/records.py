@@ -217,6 +217,11 @@ class Volume:
         return self.fenced_seq >= self.fence_seq or not self.was_active
 
     @property
+    def is_changing_nodes(self) -> bool:
+        """Whether it is published to both nodes of a live migration (R12)."""
+        return len(self.publications) == 2 and self.publications[0].mode is AttachMode.EXCLUSIVE
+
+    @property
     def exclusive_attachments(self) -> tuple[Attachment, ...]:
         """There are two during a live migration."""
         return tuple(a for a in self.attachments if a.mode is AttachMode.EXCLUSIVE)
@@ -283,7 +288,7 @@ def freeing(
         )
     if attachment is None:
         return f"Run {unpublishing(volume.name)}"
-    if node_id := attachment.node_id:
+    if (node_id := attachment.node_id) and not attachment.is_of_exporter:
         detach = command_text("`curve volume detach {}`", volume.name)
         steps = f"Unmount it on {node_id}, then run {detach} there"
         if published:

@@ -108,6 +108,8 @@ class QosChange(shapes.Body):
 class NewPublication(shapes.Body):
     node: shapes.Name = Field(description="The node id of its key.")
     mode: Literal["exclusive", "shared", "read_only"] = "exclusive"
+    migrate: bool = Field(False, description="Beside the present node, until either detaches.")
+    steal: bool = Field(False, description="Unpublish and fence the present node.")
 
 
 class Withdrawal(shapes.Body):
@@ -303,7 +305,8 @@ async def set_volume_qos(cluster: ClusterById, name: PathName, body: QosChange) 
 @needs("PublishVolume")
 async def publish_volume(cluster: ClusterById, name: PathName, body: NewPublication) -> Volume:
     """Lets the node attach it. The volume lists its `publications`."""
-    return volume_of(await cluster.run(publishing.publish(name, body.node, body.mode)))
+    publish = publishing.publish(name, body.node, body.mode, body.migrate, body.steal)
+    return volume_of(await cluster.run(publish))
 
 
 @router.post("/{name}/unpublish")

@@ -90,7 +90,7 @@ PARAMETERS = {
     "volume export": "name nbd nvme vhost_user socket_owner persist allow_host any_host host_key "
     "controller_key read_only shared -migrate foreground metrics -steal raw",
     "volume import": "name source image_format sha256 size pool sector_size rate wait",
-    "volume publish": "name node read_only shared",
+    "volume publish": "name node read_only shared -migrate -steal",
     "volume unexport": "name address -force",
     "volume unpublish": "name node -force",
 }

@@ -13,6 +13,7 @@ from typing import Any, Self
 from curve_py.access.key import Role
 from curve_py.base.command_text import command_text
 from curve_py.parsing.sizes import is_exact_size
+from curve_py.rules.holders import is_exporter
 from metaserver.domain import fates, mirrors
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, joined, volume_name
@@ -68,14 +69,36 @@ def check_attach(state: MetaState, key: KeyRecord, command: AttachVolume) -> Non
             forbid(key, "open a volume without its node's agent", "Use `curve volume attach`.")
         forbid(key, "attach as another node or gateway")
     volume = state.find_volume(command.name, command.volume_id)
-    if volume is None or _may_attach(state, key, volume, command):
+    if volume is None:
+        return
+    if _may_attach(state, key, volume, command):
+        if key.role is Role.NODE and state.log_version >= LOG_0_7:
+            _check_spares_others(key, volume, command)
         return
     publish = command_text(
         "Publish it in that mode with a provisioner's key: curve volume publish {} --node {}",
         command.name or "NAME",
         key.subject,
     )
+    if command.migrate:
+        publish += " --migrate"
     forbid(key, f"attach this volume {command.mode}", publish if command.node_id else ANOTHER_KEY)
+
+
+def _check_spares_others(key: KeyRecord, volume: Volume, command: AttachVolume) -> None:
+    """Neither host of a live migration decides by itself that the other one has to go."""
+    if command.refuse_when_attached or command.continues or command.migrate:
+        return
+    for each in conflicting(volume.attachments, command.mode):
+        is_party = volume.is_changing_nodes and volume.publication(each.node_id)
+        if each.node_id != key.subject and (is_party or each.mode is AttachMode.EXCLUSIVE):
+            remedy = command_text(
+                "If that host is dead, use a provisioner's key: "
+                "curve volume publish {} --node {} --steal",
+                volume.name,
+                key.subject,
+            )
+            forbid(key, "take this volume from another host", remedy)
 
 
 def _may_attach(state: MetaState, key: KeyRecord, volume: Volume, command: AttachVolume) -> bool:
@@ -241,9 +264,13 @@ def _put_out(
         check_gateway_attach(state, volume.volume_id, command.gateway, command.gateway_generation)
         return volume.attachments, ()
     own = tuple(a for a in volume.attachments if a.node_id == command.node_id != "")
+    # The node's key also serves its exports, which are no successors of its agent or of each other.
+    rivals = []
+    if state.log_version >= LOG_0_7:
+        rivals = [a for a in own if a.is_of_exporter or is_exporter(command.holder)]
     if command.continues:
         # The node's newer one is of a successor that died before it was answered.
-        before = volume.attachment(command.continues) or next(iter(own), None)
+        before = volume.attachment(command.continues) or next(iter(() if rivals else own), None)
         if before is None or before.mode is not command.mode or volume.volume_id in state.exports:
             raise RefusedError(
                 Reason.FENCED,
@@ -253,7 +280,18 @@ def _put_out(
         return (before,), ()
     state.check_not_exported(volume)
     _check_published(volume, command)
+    if rivals and command.refuse_when_attached:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Volume '{volume.name}' is attached {rivals[0].mode} by {rivals[0].holder}.",
+            f"{freeing(state.nodes, volume, rivals[0])}.",
+        )
     displaced = _displaced(volume, command.node_id, command.mode)
+    is_party = volume.is_changing_nodes and volume.publication(command.node_id) is not None
+    if is_party and command.mode is AttachMode.EXCLUSIVE:
+        # The other node of the live migration keeps its publication unless it is fenced.
+        attached = set() if command.migrate else {a.node_id for a in volume.attachments}
+        displaced = tuple(p for p in displaced if p.node_id in attached)
     if command.migrate:
         _check_migration(volume, [a for a in volume.attachments if a not in own], displaced)
         return own, ()
@@ -271,7 +309,9 @@ def _put_out(
             f"{freeing(state.nodes, volume, next(iter(fenced), None))}. If that user "
             "may lose its unsaved writes, take the volume with --steal (in Python, steal=True)."
         )
-        if is_by_hand:
+        if is_party:
+            remedy = "For the live migration, use --migrate."
+        elif is_by_hand:
             remedy += " For a live migration, use --migrate."
         raise RefusedError(Reason.CONFLICT, f"Volume '{volume.name}' is {user}.", remedy)
     # A node has one attachment: a new one, of an agent that was started again, replaces it.
@@ -284,7 +324,10 @@ def _check_migration(
     writers = [a for a in others if a.mode is not AttachMode.READ_ONLY]
     if displaced:
         cause = f"published to node {displaced[0].node_id}"
-        remedy = "Use a ReadWriteMany block claim, or publish it --shared to both nodes."
+        remedy = (
+            "Run `curve volume publish` with --migrate for the new host, or use a ReadWriteMany "
+            "block claim."
+        )
     elif any(a.mode is AttachMode.SHARED for a in writers):
         cause, remedy = "attached shared", "Use --shared on the new host too."
     elif len(writers) > 1:

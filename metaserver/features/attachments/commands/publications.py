@@ -2,8 +2,11 @@
 
 A publication is the permission of one node to attach. It outlives the node's attachments, for
 example across restarts of its agent. Invariants: several nodes have a publication only if none is
-for a single node; ending one fences every attachment of that node (R12); content never becomes NEW
-again.
+for a single node, or if they are the two nodes of a live migration; ending one fences every
+attachment of that node (R12); content never becomes NEW again.
+
+A live migration is nothing but two exclusive publications. It is over when one of them ends, which
+the end of that node's attachment brings about too (domain/fencing.py).
 """
 
 from __future__ import annotations
@@ -16,11 +19,11 @@ from curve_py.base.command_text import command_text
 from curve_py.base.types import NODE_CHARACTERS_MAX
 from metaserver.domain import fates
 from metaserver.domain.command import Command, handles
-from metaserver.domain.event_texts import Text
+from metaserver.domain.event_texts import Text, joined
 from metaserver.domain.export_fencing import end_export, store_export
 from metaserver.domain.fencing import REVOKED_MAX, conflicting, without_attachments
 from metaserver.domain.key_scope import check_writer
-from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_7, since
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
@@ -154,6 +157,7 @@ def _has_most_volumes(state: MetaState, node: Node) -> bool:
     return count - served >= node.volumes_max
 
 
+@since(LOG_0_7, "migrate", "steal")
 @dataclass(frozen=True, slots=True)
 class PublishVolume(Command[Published]):
     """Permits a node to attach it."""
@@ -165,6 +169,8 @@ class PublishVolume(Command[Published]):
     mode: AttachMode
     single_node: bool
     publications_max: int = PUBLICATIONS_MAX_FORMERLY  # refused if there would be more
+    migrate: bool = False  # exclusive beside the one node that has it exclusive
+    steal: bool = False  # ends the publications that are in its way
 
 
 def outdated_nodes(state: MetaState, command: PublishVolume) -> list[str]:
@@ -193,7 +199,8 @@ def outdated_nodes(state: MetaState, command: PublishVolume) -> list[str]:
 
 
 def node_and_mode(command: PublishVolume) -> str:
-    return f"to {command.node_id}, {command.mode}"
+    how = "migration" if command.migrate else "takeover" if command.steal else ""
+    return joined(f"to {command.node_id}", command.mode, how)
 
 
 @handles(PublishVolume, VOLUME_ID, fates.ATTACHMENTS, "volume.publish", node_and_mode)
@@ -213,6 +220,16 @@ def add_publication(state: MetaState, command: PublishVolume) -> Published:
             command_text("Use the CSI id that `curve share show {}` prints.", volume.name),
         )
     single_node = command.single_node or command.mode is AttachMode.EXCLUSIVE
+    others = [each for each in volume.publications if each.node_id != command.node_id]
+    in_the_way = [each for each in others if single_node or each.single_node]
+    # Kubernetes would not learn that a node has lost the volume.
+    is_by_hand = all(each.node_id not in state.nodes for each in in_the_way)
+    is_taken = command.steal and is_by_hand and bool(in_the_way)
+    if is_taken:
+        volume, in_the_way = _withdrawn(volume, {each.node_id for each in in_the_way}), []
+    elif command.migrate and is_by_hand and in_the_way:
+        _check_migration(state, volume, command.node_id, in_the_way)
+        in_the_way = []
     known = volume.publication(command.node_id)
     if known is not None:
         if (known.mode, known.single_node) != (command.mode, single_node):
@@ -222,20 +239,26 @@ def add_publication(state: MetaState, command: PublishVolume) -> Published:
                 f"{known.mode}.",
                 f"Unpublish it first: {unpublishing(volume.name, command.node_id)}.",
             )
+        if is_taken:
+            state.put_volume(replace(volume, version=state.next_version()))
         return Published(volume.volume_id, known)
-    for other in volume.publications:
-        if single_node or other.single_node:
-            when = "Once it is detached there"
-            if other.node_id in state.nodes:
-                when = (
-                    "Kubernetes unpublishes it when its pods there have ended; if it has "
-                    "forgotten them"
-                )
-            raise RefusedError(
-                Reason.CONFLICT,
-                f"Volume '{volume.name}' is published to node {other.node_id}, {other.mode}.",
-                f"{when}: {unpublishing(volume.name, other.node_id)}.",
+    if in_the_way:
+        other = next((each for each in in_the_way if each.node_id in state.nodes), in_the_way[0])
+        withdraw = unpublishing(volume.name, other.node_id)
+        if is_by_hand:
+            remedy = f"Once it is detached there: {withdraw}. If that host is dead, add --steal."
+            if other.mode is command.mode is AttachMode.EXCLUSIVE and len(others) == 1:
+                remedy += " For a live migration, add --migrate."
+        else:
+            remedy = (
+                "Kubernetes unpublishes it when its pods there have ended; if it has "
+                f"forgotten them: {withdraw}."
             )
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Volume '{volume.name}' is published to node {other.node_id}, {other.mode}.",
+            remedy,
+        )
     strangers = [a for a in volume.attachments if a.node_id != command.node_id]
     for attachment in conflicting(strangers, command.mode):
         if volume.publication(attachment.node_id) is None and volume.volume_id not in state.exports:
@@ -260,6 +283,30 @@ def add_publication(state: MetaState, command: PublishVolume) -> Published:
     return Published(volume.volume_id, publication)
 
 
+def _check_migration(
+    state: MetaState, volume: Volume, node_id: str, others: list[Publication]
+) -> None:
+    first = others[0]
+    if first.mode is not AttachMode.EXCLUSIVE:
+        cause = f"it is published to node {first.node_id}, {first.mode}"
+        remedy = "Publish it to the new host in that mode, without --migrate."
+    elif len(others) > 1:
+        cause = f"it is migrating already, between {first.node_id} and {others[1].node_id}"
+        remedy = f"Take it from the host without the guest: {unpublishing(volume.name, 'NODE')}."
+    elif node_id in state.nodes:
+        cause, remedy = f"{node_id} gets its volumes from the CSI driver", "Choose another host."
+    else:
+        return
+    message = f"Volume '{volume.name}' cannot migrate, because {cause}."
+    raise RefusedError(Reason.CONFLICT, message, remedy)
+
+
+def _withdrawn(volume: Volume, node_ids: set[str]) -> Volume:
+    kept = tuple(p for p in volume.publications if p.node_id not in node_ids)
+    remaining = tuple(a for a in volume.attachments if a.node_id not in node_ids)
+    return without_attachments(replace(volume, publications=kept), remaining)
+
+
 @dataclass(frozen=True, slots=True)
 class UnpublishVolume(Command[Unpublished]):
     """Takes the permission back and puts the node's attachments out (R12)."""
@@ -282,14 +329,12 @@ def unpublish_volume(state: MetaState, command: UnpublishVolume) -> Unpublished:
     nodes = {p.node_id for p in volume.publications}
     if command.node_id:
         nodes = {command.node_id}
-    kept = tuple(p for p in volume.publications if p.node_id not in nodes)
-    remaining = tuple(a for a in volume.attachments if a.node_id not in nodes)
-    was_published = kept != volume.publications
-    if was_published or remaining != volume.attachments:
-        volume = replace(volume, version=state.next_version(), publications=kept)
-        state.put_volume(without_attachments(volume, remaining))
+    before, volume = volume, _withdrawn(volume, nodes)
+    was_published = volume.publications != before.publications
+    if volume != before:
+        state.put_volume(replace(volume, version=state.next_version()))
     if was_published and (export := state.exports.get(volume.volume_id)):
-        if kept:  # the NVMe hosts of the ended publications go with them
+        if volume.publications:  # the NVMe hosts of the ended publications go with them
             hosts = tuple(host for host in export.hosts if volume.publication(host.node_id))
             store_export(state, replace(export, hosts=hosts))
         else:

@@ -74,6 +74,8 @@ def _obstacle(state: MetaState, volume: Volume, node_id: str) -> str:
         return "a former NVMe host would reconnect by itself"
     if volume.snapshot and volume.snapshot.damaged:
         return "the snapshot is damaged"
+    if volume.is_changing_nodes:
+        return "either host of its live migration may have the guest by now"
     if has_lost_volume(state, node_id, volume):
         return "the node's key was revoked"
     return ""

@@ -42,6 +42,18 @@ async def test_the_keys_of_a_pool_end_with_it(meter):
     assert await valid_keys(meter) == ["b"]
 
 
+async def test_a_live_migration_ends_with_the_key_of_a_host_that_never_attached(meter):
+    volume_id = (await meter.rpc("CreateVolume", name="v", size_bytes=GIB)).id
+    for node in "ab":
+        await create_key(meter, node, "node", subject=node)
+        order = {"volume_id": volume_id, "node_id": node, "mode": "ATTACH_MODE_EXCLUSIVE"}
+        await meter.rpc("PublishVolume", migrate=True, **order)
+    for node in "ba":  # the last publication waits for a new key
+        await meter.rpc("RevokeKey", name=node)
+        volume = await meter.rpc("GetVolume", name="v")
+        assert [each.node_id for each in volume.publications] == ["a"]
+
+
 async def test_a_node_loses_nfs_and_nvme_with_its_last_key(meter):
     gateway = {"name": "g", "instance_id": bytes(range(16)), "address": "127.0.0.2:4420"}
     await meter.rpc("GatewayHeartbeat", listening=True, number=1, **gateway)

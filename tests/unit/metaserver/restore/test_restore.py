@@ -8,6 +8,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from curve_py.access.key import Role
 from curve_py.base.types import CHUNK_BYTES, ENCRYPTED_LABEL, REGION_CHUNKS
 from curve_py.errors import ConflictError
 from curve_py.proto.common_pb2 import StoreReport
@@ -30,6 +31,8 @@ from metaserver.domain.survey import (
     SeenStore,
     Survey,
 )
+from metaserver.features.access.commands import CreateKey
+from metaserver.features.access.records import KeyRecord
 from metaserver.features.attachments.commands.attaching import AttachVolume
 from metaserver.features.attachments.commands.publications import (
     PublishVolume,
@@ -510,6 +513,14 @@ def test_stale_permissions_and_orders_of_shares_and_exports_end(scene):
     share = state.shares[1]
     assert (state.exports, state.published_to("node"), share.directories) == ({}, 0, ())
     assert all(10**6 < number < 2**32 for number in (share.generation, share.next_directory_id))
+
+
+def test_neither_host_of_a_live_migration_is_published_again(scene):
+    for node_id in ("old", "new"):
+        scene.do(CreateKey(b"", KeyRecord(node_id, Role.NODE, (bytes(32),), 1, subject=node_id)))
+        scene.do(PublishVolume(b"", 1, 1, node_id, AttachMode.EXCLUSIVE, True, migrate=True))
+    state, kinds = scene.restored()
+    assert (kinds.count("publication_ended"), state.volumes[1].publications) == (2, ())
 
 
 def test_a_publication_is_back_and_gives_way_until_the_volume_is_attached(scene):
