@@ -21,6 +21,8 @@ from curve_py.base import clock
 from curve_py.bench.load import SECTOR_BYTES, Ledger, Reader, Writer, series
 from curve_py.bench.observer import Observer
 from curve_py.client import Cluster
+from curve_py.client.access.keys import own_name
+from curve_py.client.core import calls
 from curve_py.errors import CurveTimeoutError, UnavailableError
 from curve_py.local.cluster import LocalCluster
 from curve_py.proto import common_pb2 as common
@@ -117,7 +119,7 @@ class Bench:
         with Cluster.connect(path) as cluster, Cluster.connect(path) as other:
             meta = cluster.client
             wait_caught_up(meta)
-            name = f"bench-failover-{os.getpid()}-{title}-{number}"
+            name = calls.run(meta, own_name(f"bench-failover-{os.getpid()}-{title}-{number}"))
             volume = cluster.volumes().create(name, _VOLUME_BYTES)
             try:
                 # A stand-in hands over by itself, so a fault would hit a mere follower. One that

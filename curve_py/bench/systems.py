@@ -21,6 +21,8 @@ from curve_py.bench.fio import Fio
 from curve_py.bench.paths import open_path
 from curve_py.bench.suites import IoPath
 from curve_py.client import Cluster
+from curve_py.client.access.keys import own_name
+from curve_py.client.core import calls
 from curve_py.errors import (
     CurveTimeoutError,
     InvalidError,
@@ -95,7 +97,8 @@ class CurveSystem:
     @contextlib.contextmanager
     def volumes(self, count: int, size_bytes: int) -> Iterator[list[str]]:
         with Cluster.connect(self.directory) as cluster:
-            names = [f"bench-{os.getpid()}-{next(self._numbers)}" for _ in range(count)]
+            stem = calls.run(cluster.client, own_name(f"bench-{os.getpid()}"))
+            names = [f"{stem}-{next(self._numbers)}" for _ in range(count)]
             try:
                 for name in names:
                     cluster.volumes().create(name, size_bytes)

@@ -32,6 +32,7 @@ class Completes(Enum):
     SHARE = "share"
     EXPORT = "export"
     POOL = "pool"
+    PROJECT = "project"
     MIRROR = "mirror"
     POLICY = "policy"
     REPOSITORY = "repository"

@@ -79,7 +79,7 @@ StripeCountOption = Annotated[
     int, typer.Option(help="Number of copysets (and leaders) that share each 16 GiB.")
 ]
 PoolOption = Annotated[
-    str, typer.Option(help="Default: your key's pool, or `default`."), Completes.POOL
+    str, typer.Option(help="Default: your key's or project's pool, or `default`."), Completes.POOL
 ]
 MetaserversOption = Annotated[
     list[str] | None,

@@ -1,4 +1,4 @@
-"""The options that narrow a list to one pool, or to some labels."""
+"""The options that narrow a list to one pool or project, or to some labels."""
 
 from __future__ import annotations
 
@@ -18,6 +18,9 @@ if TYPE_CHECKING:
 
 PoolFilter = Annotated[
     str, typer.Option("--pool", help="List only those of this pool."), Completes.POOL
+]
+ProjectFilter = Annotated[
+    str, typer.Option("--project", help="List only those of this project."), Completes.PROJECT
 ]
 LabelFilter = Annotated[
     list[str] | None,

@@ -22,7 +22,7 @@ _UNITS: tuple[tuple[str, str, Callable[[int], str]], ...] = (
     ("_seconds", " time", format_duration),
 )
 # Settings in which 0 is what the options call `none`.
-_NONE_AT_ZERO = ("quota_bytes", "overcommit_percent", "trash_seconds")
+_NONE_AT_ZERO = ("quota_bytes", "used_quota_bytes", "overcommit_percent", "trash_seconds")
 
 
 def show_record(output: Output, field: str, record: Mapping[str, Any]) -> None:

@@ -128,7 +128,7 @@ class _Root(_Group):
         ],
         "Setting up a cluster": ["up", "down", "init", "join", "join-token", "leave", "upgrade"],
         "Managing servers": ["pool", "host", "disk", "chunkserver", "metaserver", "metadata"],
-        "Access": ["key", "security"],
+        "Access": ["project", "key", "security"],
         "Finding faults": ["diagnostics", "node", "copyset", "scrub", "store", "bench"],
     }
 
@@ -196,6 +196,16 @@ _GROUPS = {
             "repair": "volume.repair",
             "trace": "volume.trace",
             "headroom": "volume.headroom",
+        },
+    ),
+    "project": _group(
+        "Projects: teams with their own names, keys and quotas.",
+        {
+            "create": "project.create",
+            "list": "project.list_projects",
+            "show": "project.show",
+            "update": "project.update",
+            "delete": "project.delete",
         },
     ),
     "key": _group(

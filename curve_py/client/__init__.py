@@ -43,6 +43,8 @@ if TYPE_CHECKING:
     from curve_py.client.mirrors.async_api import AsyncMirrors as AsyncMirrors
     from curve_py.client.policies.api import Policies as Policies
     from curve_py.client.policies.async_api import AsyncPolicies as AsyncPolicies
+    from curve_py.client.projects.api import Projects as Projects
+    from curve_py.client.projects.async_api import AsyncProjects as AsyncProjects
     from curve_py.client.replicas.losses import Loss as Loss
     from curve_py.client.repositories.api import Repositories as Repositories
     from curve_py.client.repositories.async_api import AsyncRepositories as AsyncRepositories
@@ -77,6 +79,8 @@ if TYPE_CHECKING:
     from curve_py.records.policies import PolicyTrouble as PolicyTrouble
     from curve_py.records.policies import VolumeProtection as VolumeProtection
     from curve_py.records.pools import PoolInfo as PoolInfo
+    from curve_py.records.projects import ProjectInfo as ProjectInfo
+    from curve_py.records.projects import ProjectUse as ProjectUse
     from curve_py.records.qos import QosLimits as QosLimits
     from curve_py.records.replicas import CopysetInfo as CopysetInfo
     from curve_py.records.replicas import LostMajority as LostMajority

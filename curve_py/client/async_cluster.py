@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Unpack
 
 from curve_py.client.core.async_connection import AsyncConnection
 from curve_py.client.core.calls import run_async
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from curve_py.client.members.async_api import AsyncMetaservers
     from curve_py.client.mirrors.async_api import AsyncMirrors
     from curve_py.client.policies.async_api import AsyncPolicies
+    from curve_py.client.projects.async_api import AsyncProjects
     from curve_py.client.replicas.losses import Loss
     from curve_py.client.repositories.async_api import AsyncRepositories
     from curve_py.client.shares.async_api import AsyncShares
@@ -40,6 +41,7 @@ if TYPE_CHECKING:
     from curve_py.records.status import ClusterStatus
     from curve_py.rules.health.features import FeatureState
     from curve_py.rules.health.findings import HealthReport
+    from curve_py.rules.tenant_limits import LimitOptions
 
 
 class AsyncCluster(AsyncConnection):
@@ -102,6 +104,12 @@ class AsyncCluster(AsyncConnection):
         from curve_py.client.access.async_api import AsyncKeys
 
         return AsyncKeys(self.client)
+
+    def projects(self) -> AsyncProjects:
+        """Returns the calls that manage projects, and read their use."""
+        from curve_py.client.projects.async_api import AsyncProjects
+
+        return AsyncProjects(self.client)
 
     def trash(self) -> AsyncTrash:
         """Returns the calls that list, restore and purge deleted volumes."""
@@ -219,6 +227,7 @@ class AsyncCluster(AsyncConnection):
         trash_time: int | str | None = None,
         locality: str | None = None,
         accept_risk: bool = False,
+        **limits: Unpack[LimitOptions],
     ) -> PoolInfo:
         """Creates a pool on the chunkservers that are up. No two replicas of a copyset share a
         `failure_domain`, which is "zone", "server" or "chunkserver". The default is the widest one
@@ -230,7 +239,7 @@ class AsyncCluster(AsyncConnection):
         from curve_py.client.pools import operations as pool_operations
         from curve_py.rules.pool_settings import pool_settings
 
-        settings = pool_settings(disk_class, quota, overcommit, trash_time)
+        settings = pool_settings(disk_class, quota, overcommit, trash_time, **limits)
         operation = pool_operations.create_pool(
             name,
             replica_count,
@@ -255,6 +264,7 @@ class AsyncCluster(AsyncConnection):
         failure_domain: str = "",
         accept_risk: bool = False,
         locality: str | None = None,
+        **limits: Unpack[LimitOptions],
     ) -> PoolInfo:
         """Changes a pool's settings. None keeps a setting, and 0 or "none" removes it.
         `quota` limits the sum of the volumes' sizes, and `overcommit` limits it to this multiple of
@@ -262,12 +272,12 @@ class AsyncCluster(AsyncConnection):
         "7d". After a change of `disk_class`, `replica_count` or `failure_domain`, the replicas
         follow in the background. Fewer than three replicas, or a narrower failure domain, need
         `accept_risk`. With a `locality` of "zone" or "host" instead of "off", the replicas that are
-        nearest to the clients serve them.
+        nearest to the clients serve them. The `limits` are those of `Projects.create`.
         """
         from curve_py.client.pools import operations as pool_operations
         from curve_py.rules.pool_settings import pool_settings
 
-        settings = pool_settings(disk_class, quota, overcommit, trash_time)
+        settings = pool_settings(disk_class, quota, overcommit, trash_time, **limits)
         update = pool_operations.update_pool(
             name, settings, replica_count, failure_domain, accept_risk, locality
         )

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Unpack
 
 from curve_py.client.core.calls import run
 from curve_py.client.core.connection import Connection
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from curve_py.client.members.api import Metaservers
     from curve_py.client.mirrors.api import Mirrors
     from curve_py.client.policies.api import Policies
+    from curve_py.client.projects.api import Projects
     from curve_py.client.replicas.losses import Loss
     from curve_py.client.repositories.api import Repositories
     from curve_py.client.shares.api import Shares
@@ -38,6 +39,7 @@ if TYPE_CHECKING:
     from curve_py.records.status import ClusterStatus
     from curve_py.rules.health.features import FeatureState
     from curve_py.rules.health.findings import HealthReport
+    from curve_py.rules.tenant_limits import LimitOptions
 
 
 class Cluster(Connection):
@@ -103,6 +105,12 @@ class Cluster(Connection):
         from curve_py.client.access.api import Keys
 
         return Keys(self.client)
+
+    def projects(self) -> Projects:
+        """Returns the calls that manage projects, and read their use."""
+        from curve_py.client.projects.api import Projects
+
+        return Projects(self.client)
 
     def trash(self) -> Trash:
         """Returns the calls that list, restore and purge deleted volumes."""
@@ -218,6 +226,7 @@ class Cluster(Connection):
         trash_time: int | str | None = None,
         locality: str | None = None,
         accept_risk: bool = False,
+        **limits: Unpack[LimitOptions],
     ) -> PoolInfo:
         """Creates a pool on the chunkservers that are up. No two replicas of a copyset share a
         `failure_domain`, which is "zone", "server" or "chunkserver". The default is the widest one
@@ -229,7 +238,7 @@ class Cluster(Connection):
         from curve_py.client.pools import operations as pool_operations
         from curve_py.rules.pool_settings import pool_settings
 
-        settings = pool_settings(disk_class, quota, overcommit, trash_time)
+        settings = pool_settings(disk_class, quota, overcommit, trash_time, **limits)
         operation = pool_operations.create_pool(
             name,
             replica_count,
@@ -254,6 +263,7 @@ class Cluster(Connection):
         failure_domain: str = "",
         accept_risk: bool = False,
         locality: str | None = None,
+        **limits: Unpack[LimitOptions],
     ) -> PoolInfo:
         """Changes a pool's settings. None keeps a setting, and 0 or "none" removes it.
         `quota` limits the sum of the volumes' sizes, and `overcommit` limits it to this multiple of
@@ -261,12 +271,12 @@ class Cluster(Connection):
         "7d". After a change of `disk_class`, `replica_count` or `failure_domain`, the replicas
         follow in the background. Fewer than three replicas, or a narrower failure domain, need
         `accept_risk`. With a `locality` of "zone" or "host" instead of "off", the replicas that are
-        nearest to the clients serve them.
+        nearest to the clients serve them. The `limits` are those of `Projects.create`.
         """
         from curve_py.client.pools import operations as pool_operations
         from curve_py.rules.pool_settings import pool_settings
 
-        settings = pool_settings(disk_class, quota, overcommit, trash_time)
+        settings = pool_settings(disk_class, quota, overcommit, trash_time, **limits)
         update = pool_operations.update_pool(
             name, settings, replica_count, failure_domain, accept_risk, locality
         )

@@ -32,12 +32,13 @@ def check_may_direct(directory: ClusterDirectory, volume: str, node_id: str = ""
         key = run(cluster.client, keys.own_key())
         if key.role == Role.NODE and key.subject == node_id:
             return
-        if key.role == Role.ADMIN and (not key.pool or _is_visible(cluster, volume)):
+        if key.role == Role.ADMIN and (not key.scope or _is_visible(cluster, volume)):
             return
     scope = f"{key.role} {key.subject}".strip()
-    if key.pool:
-        scope += f" in pool '{key.pool}'"
-    remedy = "Check the volume's name, and use an admin's key for its pool."
+    if key.scope:
+        scope += f" in {key.scope}"
+    kind = "project" if key.project else "pool"
+    remedy = f"Check the volume's name, and use an admin's key for its {kind}."
     if key.role == Role.NODE:
         remedy = "Run the command on that node, whose agent has this key. Or use an admin's key."
     raise ForbiddenError(

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from curve_py.records.qos import NO_LIMITS, QosLimits
+
 
 @dataclass(frozen=True, slots=True)
 class PoolInfo:
@@ -41,3 +43,7 @@ class PoolInfo:
     used_bytes: int | None = field(default=None, compare=False)  # None: not known yet
     free_bytes: int | None = field(default=None, compare=False)  # still writable
     disk_free_bytes: int | None = field(default=None, compare=False)  # without limits
+    used_quota_bytes: int = 0  # the limit of `used_bytes`; 0: none
+    volume_quota: int = 0  # the limit of `volume_count`
+    default_qos: QosLimits = NO_LIMITS  # of each volume
+    max_qos: QosLimits = NO_LIMITS

@@ -8,6 +8,9 @@ from curve_py.proto import project_pb2 as pb
 from curve_py.records.by_name import record_from
 from curve_py.records.qos import QosLimits
 
+# The remedy by which a client knows that a new project lacks only consent.
+NEEDS_ADOPT = "Give --adopt if they belong to it, or choose another name."
+
 
 @dataclass(frozen=True, slots=True)
 class ProjectUse:

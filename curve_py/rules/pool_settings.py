@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import re
 from fractions import Fraction
+from typing import Unpack
 
-from curve_py.base.types import SECTOR_BYTES
 from curve_py.errors import InvalidError
 from curve_py.parsing.durations import parse_duration
-from curve_py.parsing.sizes import parse_size, refuse_increment
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.tenant_limits import LimitOptions, is_none, limit_fields
 
 ACCEPT_RISK = "To accept that, give --accept-risk."  # the remedy of each such refusal
 DISK_CLASS_CHARACTERS_MAX = 32
@@ -26,26 +26,22 @@ def pool_settings(
     quota: int | str | None = None,
     overcommit: float | str | None = None,
     trash_time: int | str | None = None,
+    **limits: Unpack[LimitOptions],
 ) -> pb.PoolSettings:
     """An argument that is None stays absent from the message. Raises InvalidError."""
-    settings = pb.PoolSettings()
+    settings = pb.PoolSettings(**limit_fields(quota, **limits))
     if disk_class is not None:
         settings.disk_class = parse_disk_class(disk_class)
-    if quota is not None:
-        refuse_increment(quota)
-        settings.quota_bytes = 0 if _is_none(quota) else parse_size(quota)
-        if 0 < settings.quota_bytes < SECTOR_BYTES:
-            raise InvalidError(f"No volume fits a quota of '{quota}'.", "Add a unit, as in 10TiB.")
     if overcommit is not None:
-        settings.overcommit_percent = 0 if _is_none(overcommit) else _percent(overcommit)
+        settings.overcommit_percent = 0 if is_none(overcommit) else _percent(overcommit)
     if trash_time is not None:
-        settings.trash_seconds = 0 if _is_none(trash_time) else parse_duration(trash_time)
+        settings.trash_seconds = 0 if is_none(trash_time) else parse_duration(trash_time)
     return settings
 
 
 def parse_disk_class(text: str) -> str:
     """Returns the class in lower case, or "" for none. Raises InvalidError."""
-    if _is_none(text):
+    if is_none(text):
         return ""
     name = str(text).strip().lower()
     if not _DISK_CLASS.fullmatch(name):
@@ -60,10 +56,6 @@ def parse_disk_class(text: str) -> str:
 def are_in_force(wanted: pb.PoolSettings, pool: pb.Pool) -> bool:
     """Whether the pool has every setting that is present in `wanted`."""
     return all(getattr(pool.settings, field.name) == value for field, value in wanted.ListFields())
-
-
-def _is_none(given: float | str) -> bool:
-    return str(given).strip().lower() in ("", "0", "0.0", "none")
 
 
 def _percent(given: float | str) -> int:

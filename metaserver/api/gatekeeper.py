@@ -68,7 +68,7 @@ def judging(key: str, state: MetaState | None = None, request: Any = None) -> It
             if record.project:
                 hide = partial(without_foreign_names, state, record.project, asked=str(request))
                 error.message, error.remedy = hide(error.message), hide(error.remedy)
-            error.remedy = remedy_for(record.role, record.pool, error.remedy)
+            error.remedy = remedy_for(record.role, record.pool, error.remedy, record.project)
         raise
 
 

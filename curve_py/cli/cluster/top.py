@@ -1,4 +1,4 @@
-"""curve top: the busiest volumes and disks."""
+"""curve top: the busiest volumes, disks and projects."""
 
 from __future__ import annotations
 
@@ -22,10 +22,11 @@ from curve_py.cli.chunkserver.names import Names
 from curve_py.cli.idle_options import Idle
 from curve_py.cli.options import DirOption, JsonOption, seconds_option
 from curve_py.cli.output import Output, printable
+from curve_py.cli.project.fields import USE_COLUMNS, use_cells
 from curve_py.cli.verb import verb
-from curve_py.client import Cluster, IoRates
+from curve_py.client import Cluster, IoRates, ProjectInfo, ProjectUse
 from curve_py.client.discovery.directory import ClusterDirectory
-from curve_py.errors import UnavailableError
+from curve_py.errors import UnavailableError, UnsupportedError
 
 _COLUMNS = ("reads/s", "writes/s", "r MiB/s", "w MiB/s", "r ms", "w ms", "near")
 _OTHER_LINES = 6  # of a screen, beside the rows of volumes and disks
@@ -36,9 +37,9 @@ class Sort(StrEnum):
     BANDWIDTH = "bandwidth"
     LATENCY = "latency"
 
-    def rank(self, rates: IoRates) -> float:
-        """The busiest has the lowest."""
-        if self is Sort.LATENCY:
+    def rank(self, rates: IoRates | ProjectUse) -> float:
+        """The busiest has the lowest. A project has no latency, so its IOPS count instead."""
+        if self is Sort.LATENCY and isinstance(rates, IoRates):
             return -max(rates.read_latency_us, rates.write_latency_us)
         if self is Sort.BANDWIDTH:
             return -rates.read_bytes_per_second - rates.write_bytes_per_second
@@ -82,6 +83,8 @@ def run(
                 fields[kind] = sorted(
                     fields[kind], key=lambda each: sort.rank(IoRates(**each["rates"]))
                 )
+            if projects := _projects(cluster):
+                fields["projects"] = [asdict(each) for each in projects]
             Output(json).result(fields)
         elif once or not sys.stdout.isatty():
             width = None if sys.stdout.isatty() else 240
@@ -105,6 +108,10 @@ def _follow(cluster: Cluster, names: Names, sort: Sort, interval: float) -> None
 def _screen(cluster: Cluster, names: Names, sort: Sort, row_count: int) -> Group:
     activity = cluster.activity(limit=ACTIVITY_VOLUMES_MAX)
     disks = {c.store_id: names.of(c) for c in cluster.chunkservers() if c.life != "removed"}
+    uses = [(each.name, use) for each in _projects(cluster) for use in each.use]
+    uses = sorted(uses, key=lambda row: sort.rank(row[1]))[: max(1, row_count // 4)]
+    if uses:
+        row_count = max(2, row_count - len(uses) - 2)
     table = Table(box=None, pad_edge=False, header_style="bold")
     table.add_column("volume", overflow="ignore", no_wrap=True, min_width=8)
     for column in _COLUMNS:
@@ -121,7 +128,26 @@ def _screen(cluster: Cluster, names: Names, sort: Sort, row_count: int) -> Group
     table.add_row("disk", style="bold")
     add(((disks.get(s.store_id, s.store_id), s.rates) for s in activity.stores), disk_count)
     clock = time.strftime("%H:%M:%S", time.localtime(activity.at_ms / 1000))
-    return Group(Text(f"{clock}  {len(activity.stores)} of {len(disks)} disks report"), table)
+    heading = Text(f"{clock}  {len(activity.stores)} of {len(disks)} disks report")
+    return Group(heading, table, *([Text(), _project_table(uses)] if uses else []))
+
+
+def _projects(cluster: Cluster) -> list[ProjectInfo]:
+    try:
+        return cluster.projects().list()
+    except UnsupportedError:  # the leader is of 0.6.0, so there are none
+        return []
+
+
+def _project_table(uses: Iterable[tuple[str, ProjectUse]]) -> Table:
+    table = Table(box=None, pad_edge=False, header_style="bold")
+    for column in ("project", "pool"):
+        table.add_column(column, no_wrap=True)
+    for column in USE_COLUMNS:
+        table.add_column(column.lstrip("#"), justify="right", no_wrap=True)
+    for name, use in uses:
+        table.add_row(Text(name), Text(use.pool_name), *use_cells(use))
+    return table
 
 
 def _cells(rates: IoRates) -> list[str]:

@@ -35,6 +35,9 @@ def run(
     pool: Annotated[
         str, typer.Option(metavar="P", help="Limit the key to this pool."), Completes.POOL
     ] = "",
+    project: Annotated[
+        str, typer.Option(metavar="P", help="Limit the key to this project."), Completes.PROJECT
+    ] = "",
     subject: Annotated[
         str,
         typer.Option(
@@ -60,14 +63,17 @@ def run(
         return {
             "role": (found.role, str(role)),
             "pool": (found.pool, pool or None),
+            "project": (found.project, project or None),
             "node or gateway": (found.subject, subject or None),
             f"being in {output}": (_name_of_key(dir, expand_home(output)) == name, True),
         }
 
     with Cluster.connect(dir) as cluster:
-        make = partial(cluster.keys().create, name, role, output, pool=pool, subject=subject)
+        make = partial(
+            cluster.keys().create, name, role, output, pool=pool, project=project, subject=subject
+        )
         key, changed = repeat.create(called, make, find, traits, remedy=_REMEDY)
-    scope = (key.subject and f" for {key.subject}") + (key.pool and f" in pool '{key.pool}'")
+    scope = (key.subject and f" for {key.subject}") + (key.scope and f" in {key.scope}")
     repeat.report(
         Output(json),
         called,

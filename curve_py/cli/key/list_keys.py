@@ -6,13 +6,14 @@ from dataclasses import asdict
 
 from curve_py.cli.options import AnyDirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
-from curve_py.cli.selection import PoolFilter, find_pool
+from curve_py.cli.selection import PoolFilter, ProjectFilter, find_pool
 from curve_py.cli.snapshot.fields import time_text
 from curve_py.client import Cluster
 
 
 def run(
     pool: PoolFilter = "",
+    project: ProjectFilter = "",
     wide: WideOption = False,
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
@@ -23,14 +24,20 @@ def run(
         if pool:
             keys = [each for each in keys if each.pool == pool]
             find_pool(cluster, pool)
+        if project:
+            keys = [each for each in keys if each.project == project]
+            cluster.projects().get(project)
+    has_projects = any(each.project for each in keys)
+    scope_columns = ("pool", "project") if has_projects else ("pool",)
     Output(json, wide).table(
         {"keys": [asdict(each) for each in keys]},
-        ("name", "role", "pool", "acts as", "+created", "+made by", "+expires", "revoked"),
+        ("name", "role", *scope_columns, "acts as", "+created", "+made by", "+expires", "revoked"),
         [
             (
                 each.name,
                 each.role,
                 each.pool or "-",
+                *([each.project or "-"] if has_projects else []),
                 each.subject or "-",
                 time_text(each.created_at_ms),
                 each.made_by or "-",

@@ -15,7 +15,7 @@ def run(
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Show one key: its role, its pool, and whether it is revoked."""
+    """Show one key: its role, its pool or project, and whether it is revoked."""
     with Cluster.connect(dir) as cluster:
         keys = cluster.keys().list()
     show_record(Output(json), "key", named("key", name, map(asdict, keys)))

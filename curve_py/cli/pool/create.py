@@ -16,11 +16,10 @@ from curve_py.cli.pool.settings import (
     DiskClassOption,
     LocalityOption,
     OvercommitOption,
-    QuotaOption,
     TrashTimeOption,
     settings_sentences,
 )
-from curve_py.cli.traits import sizes
+from curve_py.cli.tenant_limits import limit_options, limit_traits
 from curve_py.cli.verb import verb
 from curve_py.client import Cluster, PoolInfo
 from curve_py.parsing.durations import format_duration
@@ -36,8 +35,9 @@ class DomainChoice(StrEnum):
     CHUNKSERVER = "chunkserver"
 
 
-@verb(repeatable=True)
+@verb(shared_options=limit_options, repeatable=True)
 def run(
+    ctx: typer.Context,
     name: Annotated[str, typer.Argument(help="Name of the pool.")] = "default",
     replicas: Annotated[int, typer.Option(help="Replicas of each copyset.")] = 3,
     copysets: Annotated[
@@ -60,7 +60,6 @@ def run(
     ] = DomainChoice.WIDEST,
     accept_risk: AcceptRiskOption = False,
     disk_class: DiskClassOption = None,
-    quota: QuotaOption = None,
     overcommit: OvercommitOption = None,
     trash_time: TrashTimeOption = None,
     locality: LocalityOption = None,
@@ -75,7 +74,7 @@ def run(
         return next((each for each in cluster.pools() if each.name == name), None)
 
     def traits(found: PoolInfo) -> repeat.Traits:
-        wanted = pool_settings(disk_class, quota, overcommit, trash_time)
+        wanted = pool_settings(disk_class, overcommit=overcommit, trash_time=trash_time)
         has_grown = found.auto_grow and auto_grow and found.copyset_count > (copysets or 0)
         return {
             "replicas": (found.replica_count, repeat.given("replicas", replicas)),
@@ -83,7 +82,7 @@ def run(
             "growing by itself": (found.auto_grow, auto_grow),
             "failure domain": (found.failure_domain, domain or None),
             "disk class": (found.disk_class, repeat.given("disk_class", wanted.disk_class)),
-            "quota": sizes(found.quota_bytes, repeat.given("quota", wanted.quota_bytes)),
+            **limit_traits(found, ctx.obj),
             "overcommit in percent": (
                 found.overcommit_percent,
                 repeat.given("overcommit", wanted.overcommit_percent),
@@ -104,11 +103,11 @@ def run(
             failure_domain=domain,
             auto_grow=copysets is None if auto_grow is None else auto_grow,
             disk_class=disk_class,
-            quota=quota,
             overcommit=overcommit,
             trash_time=trash_time,
             locality=locality,
             accept_risk=accept_risk,
+            **ctx.obj,
         )
         pool, changed = repeat.create(called, make, find, traits, remedy="See: curve pool update")
     repeat.report(

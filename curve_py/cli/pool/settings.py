@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.tenant_limits import limit_texts
 from curve_py.cli.typed_values import ReadAs
 from curve_py.client import PoolInfo
 from curve_py.parsing.durations import format_duration
@@ -20,15 +21,11 @@ DiskClassOption = Annotated[
         help="Use only disks of this class, like nvme, ssd or hdd.",
     ),
 ]
-QuotaOption = Annotated[
-    str | None,
-    typer.Option(metavar="S", help="Limit the sum of the volumes' sizes, like 10TiB."),
-    ReadAs.SIZE,
-]
 OvercommitOption = Annotated[
     str | None,
     typer.Option(
-        metavar="FACTOR", help="Limit that sum to a multiple of the capacity, like 1.5 or 150%."
+        metavar="FACTOR",
+        help="Limit the volumes' sizes to a multiple of the capacity, like 1.5 or 150%.",
     ),
 ]
 TrashTimeOption = Annotated[
@@ -50,7 +47,7 @@ def settings_text(pool: PoolInfo) -> str:
     """Like "disk class ssd, quota 1 TiB"; empty if the pool has no setting."""
     parts = (
         (pool.disk_class, f"disk class {pool.disk_class}"),
-        (pool.quota_bytes, f"quota {format_size(pool.quota_bytes)}"),
+        *((True, text) for text in limit_texts(pool)),
         (pool.overcommit_percent, f"overcommit {pool.overcommit_percent} %"),
         (pool.trash_seconds, f"trash time {format_duration(pool.trash_seconds)}"),
         (pool.locality != "off", f"locality {pool.locality}"),

@@ -11,6 +11,7 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import find_pool
 from curve_py.cli.showing import show_record
+from curve_py.cli.volume.fields import qos_text
 from curve_py.client import Cluster, PoolSpace
 from curve_py.errors import ForbiddenError, UnsupportedError
 from curve_py.parsing.sizes import format_size
@@ -35,7 +36,12 @@ def run(
     if json:
         output.result({"pool": asdict(pool), "space": space and asdict(space)})
         return
-    show_record(output, "pool", asdict(pool))
+    texts = {
+        "volume_quota": pool.volume_quota or "none",
+        "default_qos": qos_text(pool.default_qos) or "none",
+        "max_qos": qos_text(pool.max_qos) or "none",
+    }
+    show_record(output, "pool", asdict(pool) | texts)
     if space:
         _show_space(output, space)
 

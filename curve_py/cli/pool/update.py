@@ -15,15 +15,16 @@ from curve_py.cli.pool.settings import (
     DiskClassOption,
     LocalityOption,
     OvercommitOption,
-    QuotaOption,
     TrashTimeOption,
     settings_sentences,
 )
+from curve_py.cli.tenant_limits import limit_options
 from curve_py.cli.verb import verb
 from curve_py.client import Cluster
 
 
 @verb(
+    shared_options=limit_options,
     refuses_increments=True,
     idle=[
         Idle(
@@ -35,6 +36,7 @@ from curve_py.client import Cluster
     ],
 )
 def run(
+    ctx: typer.Context,
     name: Annotated[str, typer.Argument(help="Name of the pool."), Completes.POOL] = "default",
     replicas: Annotated[
         int | None, typer.Option(metavar="N", help="Replicas of each copyset, 1 to 6.")
@@ -45,7 +47,6 @@ def run(
     ] = "",
     accept_risk: AcceptRiskOption = False,
     disk_class: DiskClassOption = None,
-    quota: QuotaOption = None,
     overcommit: OvercommitOption = None,
     trash_time: TrashTimeOption = None,
     locality: LocalityOption = None,
@@ -61,13 +62,13 @@ def run(
         pool = cluster.update_pool(
             name,
             disk_class=disk_class,
-            quota=quota,
             overcommit=overcommit,
             trash_time=trash_time,
             locality=locality,
             replica_count=replicas,
             failure_domain=failure_domain,
             accept_risk=accept_risk,
+            **ctx.obj,
         )
     sentences = settings_sentences(pool)
     if failure_domain and pool.placement_warning:

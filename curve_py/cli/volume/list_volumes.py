@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from curve_py.base.types import CLAIM_LABEL
+from curve_py.base.types import CLAIM_LABEL, name_prefix
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
-from curve_py.cli.selection import LabelFilter, PoolFilter, labels_text, selection
+from curve_py.cli.selection import LabelFilter, PoolFilter, ProjectFilter, labels_text, selection
 from curve_py.cli.volume.fields import (
     condition_fields,
     conditions_of,
@@ -23,6 +23,7 @@ _REQUEST_LABEL = "csi.request"  # Only the CSI driver reads it.
 
 def run(
     pool: PoolFilter = "",
+    project: ProjectFilter = "",
     label: LabelFilter = None,
     wide: WideOption = False,
     dir: DirOption = None,  # noqa: A002
@@ -32,6 +33,9 @@ def run(
     with Cluster.connect(dir) as cluster:
         listed = cluster.volumes().list()
         volumes = selection(cluster, pool, label).of(listed)
+        if project:
+            cluster.projects().get(project)  # so that a mistyped name is no empty list
+            volumes = [each for each in volumes if name_prefix(each.name) == project]
         conditions = conditions_of(cluster, volumes)
     exports = Exports(ClusterDirectory(dir)).list()
     by_volume = {v.name: [e for e in exports if e.volume == v.name] for v in volumes}
@@ -62,7 +66,7 @@ def run(
             for volume in volumes
         ),
         empty="No volume matches."
-        if pool or label
+        if pool or project or label
         else "There are no volumes; make one with `curve volume create NAME SIZE`.",
     )
 

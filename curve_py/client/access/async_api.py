@@ -64,12 +64,21 @@ class AsyncKeys:
         self._client = client
 
     async def create(
-        self, name: str, role: str, file: Path | str, *, pool: str = "", subject: str = ""
+        self,
+        name: str,
+        role: str,
+        file: Path | str,
+        *,
+        pool: str = "",
+        subject: str = "",
+        project: str = "",
     ) -> KeyInfo:
         """Creates a key, and writes it to the new `file`. `subject` is the node id or gateway name
-        for the roles that need one; the default is `name`.
+        for the roles that need one; the default is `name`. `pool` or `project` limits the key.
         """
-        return await run_async(self._client, create_key_file(name, role, file, pool, subject))
+        return await run_async(
+            self._client, create_key_file(name, role, file, pool, subject, project)
+        )
 
     async def list(self) -> Sequence[KeyInfo]:
         """Returns the keys and join tokens by name, also revoked ones."""

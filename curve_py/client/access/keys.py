@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import secrets
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from functools import partial
 from pathlib import Path
 
@@ -14,6 +14,7 @@ from curve_py.client.core.calls import Blocking, Operation, Rpc
 from curve_py.errors import ExistsError, InvalidError
 from curve_py.parsing.user_files import expand_home
 from curve_py.proto import keys_pb2 as pb
+from curve_py.proto.project_pb2 import ProjectRequest
 from curve_py.records.by_name import record_from
 from curve_py.records.transfers import BackupOrders, backup_orders
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
@@ -29,6 +30,14 @@ class KeyInfo:
     revoked_at_ms: int  # 0: the key is valid
     expires_at_ms: int  # only of a join token, which has the role join-token
     made_by: str  # a key or a join token; empty: the secret, or unknown
+    project: str = field(default="", kw_only=True)  # empty: it is limited to none
+
+    @property
+    def scope(self) -> str:
+        """Like "project 'shop'"; empty if the key is not limited."""
+        if self.project:
+            return f"project '{self.project}'"
+        return f"pool '{self.pool}'" if self.pool else ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,12 +59,23 @@ def register_key(
     public_key: bytes,
     *,
     pool: str = "",
+    project: str = "",
     subject: str = "",
     enrol: bool = False,
 ) -> Operation[KeyInfo]:
     """Registers the public half of a key pair. keys.proto explains `enrol`."""
+    if project:
+        # A metaserver of 0.6.0 would ignore the field, and register a key without limits. It
+        # refuses this call, and it cannot lead a cluster that has a project.
+        yield Rpc("GetProject", ProjectRequest(name=project))
     request = pb.CreateKeyRequest(
-        name=name, role=role, pool=pool, subject=subject, public_key=public_key, enrol=enrol
+        name=name,
+        role=role,
+        pool=pool,
+        project=project,
+        subject=subject,
+        public_key=public_key,
+        enrol=enrol,
     )
     return _info((yield Rpc("CreateKey", request)))
 
@@ -71,7 +91,7 @@ def create_key(
 
 
 def create_key_file(
-    name: str, role: str, file: Path | str, pool: str, subject: str
+    name: str, role: str, file: Path | str, pool: str, subject: str, project: str = ""
 ) -> Operation[KeyInfo]:
     """Writes the file first, so that no key is registered whose private half is lost."""
     path = expand_home(file)
@@ -82,7 +102,11 @@ def create_key_file(
         key = Key(name, secrets.token_bytes(PRIVATE_KEY_BYTES), (yield from prepare_for_keys()))
         yield Blocking(partial(_store, path, key))
         public_key = public_half(key.private_key)
-        return (yield from register_key(name, role, public_key, pool=pool, subject=subject))
+        return (
+            yield from register_key(
+                name, role, public_key, pool=pool, project=project, subject=subject
+            )
+        )
     except BaseException:
         path.unlink(missing_ok=True)
         raise
@@ -120,6 +144,12 @@ def revoke_key(name: str, forget: bool = False, adopt: bool = False) -> Operatio
 
 def own_key(seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Operation[KeyInfo]:
     return _info((yield Rpc("GetOwnKey", pb.GetOwnKeyRequest(), seconds)))
+
+
+def own_name(name: str) -> Operation[str]:
+    """For a volume that a program names by itself: the name within the caller's project, if any."""
+    project = (yield from own_key()).project
+    return f"{project}.{name}" if project else name
 
 
 def _info(message: pb.KeyInfo) -> KeyInfo:

@@ -8,10 +8,12 @@ from typing import Final
 from curve_py.base.types import uuid_text
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.client.core.requests import check_positive
-from curve_py.errors import InvalidError, NotFoundError
+from curve_py.errors import InvalidError, NotFoundError, UnsupportedError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.proto.project_pb2 import ListProjectsRequest
 from curve_py.records.by_name import record_from
 from curve_py.records.pools import PoolInfo
+from curve_py.records.qos import QosLimits
 from curve_py.rules.health.placement import placement_warning
 from curve_py.rules.selection import Selection
 
@@ -59,8 +61,7 @@ def create_pool(
     )
     if any(value for _, value in settings.ListFields()):
         request.settings.CopyFrom(settings)
-    answer = yield Rpc("CreatePool", request)
-    return pool_info(answer)
+    return (yield from _send_settings(Rpc("CreatePool", request), settings))
 
 
 def update_pool(
@@ -76,8 +77,8 @@ def update_pool(
     if not (settings.ListFields() or replica_count or failure_domain or locality):
         raise InvalidError(
             "No setting was given.",
-            "Give a replica count, a failure domain, a disk class, a quota, an overcommit, a "
-            "trash time or a locality.",
+            "Give a replica count, a failure domain, a disk class, a quota, an overcommit, an "
+            "I/O limit, a trash time or a locality.",
         )
     request = pb.UpdatePoolRequest(
         name=name,
@@ -87,7 +88,22 @@ def update_pool(
         accept_risk=accept_risk,
         locality=locality,
     )
-    answer = yield Rpc("UpdatePool", request)
+    return (yield from _send_settings(Rpc("UpdatePool", request), settings))
+
+
+def _send_settings(call: Rpc, settings: pb.PoolSettings) -> Operation[PoolInfo]:
+    """A metaserver of 0.6.0 ignores the limits that came with projects, and reports success."""
+    limits = (*settings.default_qos.ListFields(), *settings.max_qos.ListFields())
+    is_new = settings.used_quota_bytes or settings.volume_quota or any(n for _, n in limits)
+    if is_new:
+        yield Rpc("ListProjects", ListProjectsRequest())  # It refuses this before anything changes.
+    answer = yield call
+    if is_new and not answer.settings.HasField("used_quota_bytes"):  # it took the lead meanwhile
+        raise UnsupportedError(
+            f"Pool '{answer.name}' did not get its used quota, volume quota or I/O limits, because "
+            "the leading metaserver is too old for them. Its other settings are in force.",
+            "Complete the upgrade, and then set them with `curve pool update`.",
+        )
     return pool_info(answer)
 
 
@@ -113,6 +129,10 @@ def pool_info(message: pb.Pool) -> PoolInfo:
         placement_warning=placement_warning(message),
         disk_class=message.settings.disk_class,
         quota_bytes=message.settings.quota_bytes,
+        used_quota_bytes=message.settings.used_quota_bytes,
+        volume_quota=message.settings.volume_quota,
+        default_qos=record_from(QosLimits, message.settings.default_qos),
+        max_qos=record_from(QosLimits, message.settings.max_qos),
         overcommit_percent=message.settings.overcommit_percent,
         trash_seconds=message.settings.trash_seconds,
         replicas_fewest=message.replicas_fewest or message.replica_count,

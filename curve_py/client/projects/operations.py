@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from curve_py.client.core.calls import Operation, Rpc
+from curve_py.errors import InvalidError
+from curve_py.proto import keys_pb2
 from curve_py.proto import project_pb2 as pb
 from curve_py.records.projects import ProjectInfo, project_info
 from curve_py.records.qos import check_limits
@@ -19,6 +21,8 @@ def settings_message(
     max_qos: Mapping[str, int] | None = None,
 ) -> pb.ProjectSettings:
     """None leaves a setting as it is. Raises InvalidError."""
+    if isinstance(pools, str):
+        pools = [pools]
     for limits in filter(None, (default_qos, max_qos)):
         check_limits(limits)
     return pb.ProjectSettings(
@@ -43,6 +47,15 @@ def update(name: str, settings: pb.ProjectSettings) -> Operation[ProjectInfo]:
 
 def get(name: str) -> Operation[ProjectInfo]:
     return project_info((yield Rpc("GetProject", pb.ProjectRequest(name=name))))
+
+
+def get_own() -> Operation[ProjectInfo]:
+    key = yield Rpc("GetOwnKey", keys_pb2.GetOwnKeyRequest())
+    if not key.project:
+        raise InvalidError(
+            "No project is named, and your key has none.", "Name one from `curve project list`."
+        )
+    return (yield from get(key.project))
 
 
 def list_projects() -> Operation[list[ProjectInfo]]:

@@ -89,7 +89,8 @@ def for_own_key(report: HealthReport) -> Operation[HealthReport]:
         return report
 
     def told(found: Finding) -> Finding:
-        return replace(found, remedy=remedy_for(Role(key.role), key.pool, found.remedy))
+        remedy = remedy_for(Role(key.role), key.pool, found.remedy, key.project)
+        return replace(found, remedy=remedy)
 
     findings, notices = map(told, report.findings), map(told, report.notices)
     return replace(report, findings=tuple(findings), notices=tuple(notices))

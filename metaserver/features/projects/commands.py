@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from itertools import islice
 
 from curve_py.base.command_text import command_text
+from curve_py.records.projects import NEEDS_ADOPT
 from metaserver.domain import fates, tenant_settings
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text, changes
@@ -75,7 +76,7 @@ def _new(state: MetaState, command: PutProject) -> Project:
         raise RefusedError(
             Reason.CONFLICT,
             f"Project '{name}' would take over {owned}, and its keys could use them.",
-            "Give --adopt if they belong to it, or choose another name.",
+            NEEDS_ADOPT,
         )
     return Project(name, command.at_ms)
 

@@ -30,6 +30,7 @@ from metaserver.service.acting_key import (
     is_visible,
     visible_ids,
     visible_pools,
+    visible_projects,
 )
 from metaserver.service.passes import in_slices
 
@@ -88,6 +89,8 @@ class NameCalls(Calls):
                 ]
             case "key":
                 return (each.name for each in keys)
+            case "project":
+                return (each.name for each in visible_projects(state))
             case "host":
                 return (store.server for store in stores)
             case "node":

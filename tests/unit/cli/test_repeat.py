@@ -46,6 +46,7 @@ def test_every_verb_that_creates_or_deletes_has_the_option():
     assert having == PARAMETERS.keys()
 
 
+LIMITS = "quota used_quota volume_quota default_iops max_iops default_bandwidth max_bandwidth"
 # What becomes of each parameter when the work is done already. A plain one names the thing, or is
 # compared with it, or is applied to it. One with "-" says only how to do the work, or consents to
 # it, so the thing is the same whatever its value.
@@ -58,7 +59,7 @@ PARAMETERS = {
     "timeout wait",
     "gateway remove": "names",
     "gateway unexport": "volume -force",
-    "key create": "name role output pool subject",
+    "key create": "name role output pool project subject",
     "key revoke": "names forget adopt",
     "metadata schedule": "to every keep key_file no_encryption",
     "metadata unschedule": "",
@@ -68,9 +69,11 @@ PARAMETERS = {
     "policy create": "name all_volumes pools namespaces labels at cron every time_zone keep "
     "backup_to keep_backups rate verify_every key_file",
     "policy delete": "names",
-    "pool create": "name replicas copysets auto_grow failure_domain -accept_risk disk_class quota "
-    "overcommit trash_time locality",
+    "pool create": "name replicas copysets auto_grow failure_domain -accept_risk disk_class "
+    f"overcommit trash_time locality {LIMITS}",
     "pool delete": "names",
+    "project create": f"name pools -adopt {LIMITS}",
+    "project delete": "names",
     "repository create": "name url key_file pool credentials",
     "repository delete": "names",
     "share create": "name size allow address stripe_unit stripe_count pool",

@@ -77,6 +77,13 @@ def test_what_hosts_run_speaks_of_kubernetes_only_to_its_users(sources):
     assert found == set().union(*ONLY_KUBERNETES.values()), "use by_place(), or ask about the node"
 
 
+def test_a_projects_key_reads_its_events_and_its_project_but_is_no_admin_of_the_cluster():
+    commands = ("events", "project show", "key list", "project update", "pool grow")
+    assert [c for c in commands if can_run(Role.ADMIN, "", c, "shop")] == ["events", "project show"]
+    assert not any(can_run(Role.ADMIN, "p", each) for each in commands)
+    assert "Ask an admin" in remedy_for(Role.ADMIN, "", "Run `curve project update a`.", "shop")
+
+
 def test_no_text_asks_for_an_admin_where_a_provisioner_is_enough(sources):
     for path, _, text in sources:
         if "admin's key" in text and (named := commands_in(text)):

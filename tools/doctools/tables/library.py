@@ -23,7 +23,7 @@ _PLUMBING = frozenset(
 _ACCESSORS = frozenset(
     {
         *("backups", "gateways", "keys", "membership", "mirrors", "policies", "repositories"),
-        *("security", "shares", "snapshots", "transfers", "trash", "volumes"),
+        *("projects", "security", "shares", "snapshots", "transfers", "trash", "volumes"),
     }
 )
 
@@ -39,6 +39,7 @@ def blocks() -> dict[str, str]:
         "library/metaservers": _calls(client.Metaservers),
         "library/security": _calls(client.Security),
         "library/keys": _calls(client.Keys),
+        "library/projects": _calls(client.Projects),
         "library/trash": _calls(client.Trash),
         "library/repositories": _calls(client.Repositories),
         "library/policies": _calls(client.Policies),

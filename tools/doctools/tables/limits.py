@@ -25,6 +25,8 @@ from metaserver.features.policies.commands.policies import POLICIES_MAX
 from metaserver.features.policies.times import CRON_CHARACTERS_MAX
 from metaserver.features.pool_moves.commands import POOL_MOVES_MAX
 from metaserver.features.pools.growth import advised_count
+from metaserver.features.projects.commands import NAME_CHARACTERS_MAX as PROJECT_NAME_MAX
+from metaserver.features.projects.records import PROJECTS_MAX
 from metaserver.features.repositories.records import PRIVATE_KEYS_MAX, REPOSITORIES_MAX
 from metaserver.features.shares.commands.shares import CLIENTS_MAX, DIRECTORIES_MAX, NETWORKS_MAX
 from metaserver.features.snapshots.chains import (
@@ -158,6 +160,8 @@ def _snapshots() -> Rows:
             f"{types.MIRROR_CATCH_UP_SECONDS_DEFAULT} s by default, at most "
             f"{types.MIRROR_CATCH_UP_SECONDS_MAX} s",
         ),
+        ("Projects", f"at most {PROJECTS_MAX:,}"),
+        ("Name of a project", f"at most {PROJECT_NAME_MAX} characters, without a dot"),
         ("Volumes of a mirror", f"at most {types.MIRROR_VOLUMES_MAX}"),
         (
             "Named repositories",

@@ -1,0 +1,1 @@
+"""Verbs of `curve project`: one file each."""

@@ -1,0 +1,25 @@
+"""curve project list."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.cli.project.fields import pools_text, totals
+from curve_py.client import Cluster
+
+
+def run(
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """List projects with their use and their quotas."""
+    with Cluster.connect(dir) as cluster:
+        projects = cluster.projects().list()
+    Output(json).table(
+        {"projects": [asdict(each) for each in projects]},
+        ("name", "#volumes", "#provisioned", "#used", "pools"),
+        [(each.name, *totals(each), pools_text(each)) for each in projects],
+        empty="There are no projects; make one with `curve project create NAME`.",
+    )
