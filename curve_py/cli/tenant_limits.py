@@ -1,4 +1,4 @@
-"""The options for quotas and I/O limits that pools and projects share, and their texts.
+"""The options for quotas and I/O limits that pools and projects share.
 
 A verb gets them with `@verb(shared_options=limit_options)`, and passes `ctx.obj` to the library.
 """
@@ -13,8 +13,6 @@ import typer
 from curve_py.cli.repeat import Traits
 from curve_py.cli.traits import sizes
 from curve_py.cli.typed_values import ReadAs
-from curve_py.cli.volume.fields import qos_text
-from curve_py.parsing.sizes import format_size
 from curve_py.rules.tenant_limits import limit_fields
 
 if TYPE_CHECKING:
@@ -65,16 +63,3 @@ def limit_traits(found: PoolInfo | ProjectInfo, options: Mapping[str, Any]) -> T
 
 def _counts(present: int, wanted: int | None) -> tuple[object, object]:
     return present or "none", "none" if wanted == 0 else wanted
-
-
-def limit_texts(tenant: PoolInfo | ProjectInfo) -> list[str]:
-    """Like "quota 1 TiB", for each limit that is set."""
-    default, most = qos_text(tenant.default_qos), qos_text(tenant.max_qos)
-    parts = (
-        (tenant.quota_bytes, f"quota {format_size(tenant.quota_bytes)}"),
-        (tenant.used_quota_bytes, f"used quota {format_size(tenant.used_quota_bytes)}"),
-        (tenant.volume_quota, f"volume quota {tenant.volume_quota}"),
-        (default, f"default I/O limit ({default})"),
-        (most, f"maximum I/O limit ({most})"),
-    )
-    return [text for value, text in parts if value]

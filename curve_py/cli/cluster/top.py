@@ -129,7 +129,9 @@ def _screen(cluster: Cluster, names: Names, sort: Sort, row_count: int) -> Group
     add(((disks.get(s.store_id, s.store_id), s.rates) for s in activity.stores), disk_count)
     clock = time.strftime("%H:%M:%S", time.localtime(activity.at_ms / 1000))
     heading = Text(f"{clock}  {len(activity.stores)} of {len(disks)} disks report")
-    return Group(heading, table, *([Text(), _project_table(uses)] if uses else []))
+    if not uses:
+        return Group(heading, table)
+    return Group(heading, table, Text(), _project_table(uses))
 
 
 def _projects(cluster: Cluster) -> list[ProjectInfo]:

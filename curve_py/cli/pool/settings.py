@@ -6,9 +6,8 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli.tenant_limits import limit_texts
 from curve_py.cli.typed_values import ReadAs
-from curve_py.client import PoolInfo
+from curve_py.client import PoolInfo, ProjectInfo
 from curve_py.parsing.durations import format_duration
 from curve_py.parsing.sizes import format_size
 
@@ -41,6 +40,21 @@ LocalityOption = Annotated[
         "hosts has it on.",
     ),
 ]
+
+
+def limit_texts(tenant: PoolInfo | ProjectInfo) -> list[str]:
+    """Like "quota 1 TiB", for each limit that is set."""
+    from curve_py.cli.volume.fields import qos_text  # too slow for a --help
+
+    default, most = qos_text(tenant.default_qos), qos_text(tenant.max_qos)
+    parts = (
+        (tenant.quota_bytes, f"quota {format_size(tenant.quota_bytes)}"),
+        (tenant.used_quota_bytes, f"used quota {format_size(tenant.used_quota_bytes)}"),
+        (tenant.volume_quota, f"volume quota {tenant.volume_quota}"),
+        (default, f"default I/O limit ({default})"),
+        (most, f"maximum I/O limit ({most})"),
+    )
+    return [text for value, text in parts if value]
 
 
 def settings_text(pool: PoolInfo) -> str:

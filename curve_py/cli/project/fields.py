@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.completion import Completes
-from curve_py.cli.tenant_limits import limit_texts
+from curve_py.cli.pool.settings import limit_texts
 from curve_py.parsing.sizes import format_size
 from curve_py.records.projects import ProjectInfo, ProjectUse
 

@@ -62,6 +62,9 @@ TESTS = {
     "test_a_change_waits_for_clients_and_servers_and_outlives_its_leader": ["security open"],
     "long/test_rolling_upgrade.py::"
     "test_the_previous_release_follows_a_rise_to_the_floor_and_can_lead_again": ["feature enable"],
+    "basic/test_projects.py::test_a_team_gets_a_project_and_a_key": [
+        *("project create", "project update", "project delete"),
+    ],
     "csi/test_repair.py::test_a_log_that_cannot_be_replayed_is_discarded": ["volume repair"],
     "csi/test_share_commands.py::test_the_life_of_a_share": [
         *("share create", "share resize", "share update", "share delete"),
