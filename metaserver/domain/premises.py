@@ -35,6 +35,13 @@ _CHANGES = {
 REPLACED = "The {kind} '{name}' was changed or replaced meanwhile."
 
 
+def _project(state: MetaState, key: KeyRecord | None, name: str) -> Facts | None:
+    project = state.projects.get(name)
+    if project is None or (key and key.scope and key.project != name):
+        return None
+    return {"created_at_ms": project.created_at_ms}
+
+
 def _of_volume(state: MetaState, key: KeyRecord | None, volume: Volume | None) -> Facts | None:
     if volume is None or volume.hidden or (key and not in_scope(state, key, volume.volume_id)):
         return None
@@ -95,6 +102,7 @@ _KINDS: dict[str, Callable[[MetaState, KeyRecord | None, str], Facts | None]] = 
     "snapshot": _volume,
     "deleted volume": _trashed,
     "pool": _pool,
+    "project": _project,
     "policy": _policy,
     "repository": _repository,
     "mirror": _mirror,

@@ -83,8 +83,9 @@ ROUTES = {
         list_repositories get_repository list_policies get_policy list_protection
         get_family get_volume get_volume_usage list_snapshots get_snapshot list_backups get_task
         list_tasks list_shares get_share list_trash list_mirrors get_mirror get_session end_session
-        get_conditions list_metaservers get_pool get_pool_space list_hosts get_host""",
-    "APV": "list_events",
+        get_conditions list_metaservers get_pool get_pool_space list_hosts get_host
+        list_projects""",
+    "APV": "list_events get_project",
     "AaPp": """create_volume delete_volume rename_volume resize_volume set_volume_qos clone_volume
         create_policy update_policy run_policy delete_policy pause_policy resume_policy
         label_volume move_mirror move_volume acknowledge_loss
@@ -95,6 +96,7 @@ ROUTES = {
         create_snapshot_group""",
     "A": """create_pool update_pool delete_pool drain_chunkserver undrain_chunkserver
         create_repository update_repository delete_repository
+        create_project update_project delete_project
         begin_maintenance end_maintenance adopt_backups delete_backup import_volume""",
 }
 SERVICES = {

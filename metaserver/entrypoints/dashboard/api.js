@@ -145,13 +145,11 @@ export const tasks = () => get("tasks", { limit: 1 });
 export const events = (search, kind, after) =>
   get("events", { search, kind, after, limit: EVENTS_PER_PAGE });
 
-export const volumes = ({ search, health, pool }, after, { sort = "id", descending = false }) =>
+export const volumes = (filters, after, { sort = "id", descending = false }) =>
   get("volumes", {
-    search,
+    ...filters,
     with_labels: true,
     with_selector: true,
-    health,
-    pool,
     sort,
     descending,
     after,
@@ -266,6 +264,14 @@ const poolPath = same("pools", "pool_id");
 export const createPool = (body) => post("pools", body);
 export const updatePool = (pool, body) => request("PATCH", poolPath(pool), body);
 export const deletePool = (pool) => request("DELETE", poolPath(pool));
+
+const projectPath = same("projects", "created_at_ms");
+export const projects = (search, after, { sort = "name", descending = false }) =>
+  get("projects", { search, sort, descending, after, limit: VOLUMES_PER_PAGE });
+export const project = (name) => get(`projects/${encodeURIComponent(name)}`);
+export const createProject = (body) => post("projects", body);
+export const updateProject = (project, body) => request("PATCH", projectPath(project), body);
+export const deleteProject = (project) => request("DELETE", projectPath(project));
 
 const sharePath = same("shares", "volume_id", "id");
 export const createShare = (body) => post("shares", body);

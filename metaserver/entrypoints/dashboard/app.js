@@ -37,6 +37,7 @@ const VIEWS = [
   { path: "backups", title: "Backups" },
   { path: "mirrors", title: "Mirrors" },
   { path: "trash", title: "Trash" },
+  { path: "projects", title: "Projects", countedBy: "project_count" },
   { path: "pools", title: "Pools" },
   { path: "topology", title: "Topology" },
   { path: "tasks", title: "Tasks" },
@@ -87,7 +88,9 @@ function Dashboard({ view, query }) {
   const health = useHealth();
   const activity = usePoll(api.activity);
   const samples = useHistory(activity.atMs, activity.data?.total);
-  const views = VIEWS.filter(({ needs }) => !needs || session?.allowed.includes(needs));
+  const isAllowed = ({ needs }) => !needs || session?.allowed.includes(needs);
+  const isInUse = ({ path, countedBy }) => !countedBy || path === view || status.data?.[countedBy];
+  const views = VIEWS.filter(isAllowed).filter(isInUse);
   const shown = views.find(({ path }) => path === view) ?? views[0];
   const isOverview = shown.path === "overview";
   const isDue = !isOverview || Boolean(status.data && session);
@@ -154,8 +157,10 @@ function TopBar({ views, shown, session, report }) {
 }
 
 /** @param {api.Answer} session */
-function SignedIn({ user, key_name, role, pool }) {
-  const rights = `${role}${pool && ` in pool ${pool}`}`;
+function SignedIn({ user, key_name, role, pool, project }) {
+  const rights = [role, pool && `in pool ${pool}`, project && `in project ${project}`]
+    .filter(Boolean)
+    .join(" ");
   return html`
     <span class="signed-in">
       ${user}<br /><span class="muted">${key_name ? `key ${key_name}` : "cluster secret"}, ${rights}</span>

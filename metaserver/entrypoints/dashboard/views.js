@@ -4,6 +4,7 @@ export { BackupsView as backups } from "./backups/view.js";
 export { Events as events } from "./events/view.js";
 export { Mirrors as mirrors } from "./mirrors/view.js";
 export { Pools as pools } from "./pools/view.js";
+export { Projects as projects } from "./projects/view.js";
 export { Protection as protection } from "./protection/view.js";
 export { Shares as shares } from "./shares/view.js";
 export { Tasks as tasks } from "./tasks/view.js";

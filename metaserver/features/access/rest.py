@@ -29,6 +29,7 @@ class Session:
     key_name: str  # empty: the cluster's secret
     role: str
     pool: str  # empty: all
+    project: str  # to which the key is limited, if any
     allowed: Sequence[str]  # the operationId of each route that the key may use
 
 
@@ -39,8 +40,8 @@ async def get_session() -> Session:
     key, user = acting_key.get(), acting_for.get().rpartition(" (REST")[0]
     allowed = sorted(route.__name__ for route in RPC_OF_ROUTE if _may(key, route))
     if key is None:
-        return Session(user, "", Role.ADMIN, "", allowed)
-    return Session(user, key.name, key.role, key.pool, allowed)
+        return Session(user, "", Role.ADMIN, "", "", allowed)
+    return Session(user, key.name, key.role, key.pool, key.project, allowed)
 
 
 @router.delete("/session", status_code=204)
@@ -54,7 +55,11 @@ async def end_session(cluster: Cluster, request: Request) -> None:
 
 
 def _may(key: KeyRecord | None, route: Callable[..., object]) -> bool:
+    if key is None:
+        return True
     try:
-        return key is None or check_route_role(key, route) is not without_pool or not key.pool
+        condition = check_route_role(key, route)
     except RefusedError:
         return False
+    spans_pools = condition is without_pool or RPC_OF_ROUTE[route] == "GetProject"
+    return not (spans_pools and key.pool)

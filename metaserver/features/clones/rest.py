@@ -5,10 +5,11 @@ from __future__ import annotations
 import asyncio
 import heapq
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Literal
 
+from curve_py.base.types import name_prefix
 from curve_py.client.clones import operations as clone_operations
 from curve_py.client.core.requests import get_volume
 from curve_py.client.snapshots import operations as snapshot_operations
@@ -22,7 +23,7 @@ from metaserver.domain.state import MetaState, not_found
 from metaserver.features.volumes.records import Volume
 from metaserver.features.volumes.rest import NewClone, volume_of
 from metaserver.features.volumes.rest import Volume as VolumeAnswer
-from metaserver.service.acting_key import is_visible
+from metaserver.service.acting_key import is_visible, own_project
 from metaserver.service.passes import in_slices
 
 router = api_router()
@@ -59,7 +60,7 @@ async def get_family(
         raise NotFoundError(not_found(name, 0))
     while (parent := state.volumes.get(_parent_id(top))) and _is_shown(state, parent):
         top = parent
-    members = [_deleted_parent(top) if _parent_id(top) else _member(top)]
+    members = [_root(top)]
     for number, member in enumerate(members, 1):  # breadth first: the list grows as it is read
         if (missing := after + limit + 1 - len(members)) <= 0:
             break
@@ -94,6 +95,15 @@ def _member(volume: Volume) -> Member:
         size_bytes=volume.size_bytes,
         created_at_ms=volume.created_at_ms,
     )
+
+
+def _root(top: Volume) -> Member:
+    """For a project's key, the family begins below a parent that has another project's name."""
+    if _parent_id(top):
+        parent = _deleted_parent(top)
+        if own_project() in ("", name_prefix(parent.name)):
+            return parent
+    return replace(_member(top), parent_id=0)
 
 
 def _deleted_parent(child: Volume) -> Member:

@@ -8,11 +8,13 @@ from typing import Literal
 
 from curve_py.client.core.calls import Operation
 from curve_py.client.pools import operations as pool_operations
+from curve_py.proto import meta_pb2 as pb
 from curve_py.records.pools import PoolInfo
 from curve_py.rules.pool_settings import pool_settings
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.identity import only_same
+from metaserver.api.rest.limits import TenantSettings
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Limit, PathName
@@ -32,11 +34,17 @@ class PoolPage(shapes.Page):
     pools: Sequence[PoolInfo]
 
 
-class _CommonSettings(shapes.Body):
+class _CommonSettings(TenantSettings):
     disk_class: shapes.Text | None = None
-    quota: shapes.Size | None = None
     overcommit: float | shapes.Text | None = None
     trash_time: shapes.Duration | None = None
+
+    def message(self) -> pb.PoolSettings:
+        settings = pool_settings(
+            disk_class=self.disk_class, overcommit=self.overcommit, trash_time=self.trash_time
+        )
+        settings.MergeFrom(pb.PoolSettings(**self.message_fields()))
+        return settings
 
 
 class PoolSettings(_CommonSettings):
@@ -72,9 +80,8 @@ async def list_pools(cluster: Cluster, after: After = 0, limit: Limit = PAGE_DEF
 @router.post("/pools", status_code=201)
 @needs("CreatePool")
 async def create_pool(cluster: Cluster, body: NewPool) -> PoolInfo:
-    layout = body.model_dump()
-    settings = pool_settings(**{name: layout.pop(name) for name in _CommonSettings.model_fields})
-    return await cluster.run(pool_operations.create_pool(**layout, settings=settings))
+    layout = body.model_dump(exclude=set(_CommonSettings.model_fields))
+    return await cluster.run(pool_operations.create_pool(**layout, settings=body.message()))
 
 
 @router.get("/pools/{name}")
@@ -86,9 +93,8 @@ async def get_pool(cluster: Cluster, name: PathName) -> PoolInfo:
 @router.patch("/pools/{name}", dependencies=_SAME)
 @needs("UpdatePool")
 async def update_pool(cluster: Cluster, name: PathName, body: PoolSettings) -> PoolInfo:
-    change = body.model_dump()
-    settings = pool_settings(**{key: change.pop(key) for key in _CommonSettings.model_fields})
-    return await cluster.run(pool_operations.update_pool(name, settings, **change))
+    change = body.model_dump(exclude=set(_CommonSettings.model_fields))
+    return await cluster.run(pool_operations.update_pool(name, body.message(), **change))
 
 
 @router.delete("/pools/{name}", status_code=204, dependencies=_SAME)

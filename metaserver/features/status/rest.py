@@ -22,8 +22,9 @@ from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, Limit, extended
+from metaserver.domain.state import MetaState
 from metaserver.features.chunkservers.rest import Chunkserver
-from metaserver.service.acting_key import visible_pools
+from metaserver.service.acting_key import default_pool, own_project, visible_pools, visible_projects
 
 router = api_router(tag="cluster")
 
@@ -48,11 +49,27 @@ class Status(ClusterStatus):
     provisioned_bytes: int  # what all replicas would take if every volume were full
     free_bytes: int  # what the disks that are up still take, without their reserves
     pool_conditions: Sequence[PoolCondition]
+    project_count: int  # that the key may see
 
 
 @dataclass(frozen=True)
 class Conditions:
     volumes: Sequence[conditions.VolumeCondition]
+
+
+def _provisioned_bytes(state: MetaState) -> int:
+    """Of all replicas of the volumes that the key may see."""
+    pools = visible_pools(state)
+    if project := own_project():
+        return sum(state.prefix_bytes[project, p.pool_id] * p.replica_count for p in pools)
+    return sum(state.provisioned_bytes[p.pool_id] * p.replica_count for p in pools)
+
+
+def _pools_of_project(state: MetaState) -> tuple[str, ...]:
+    """Those of the key's project. The first gets its new volumes."""
+    first = default_pool(state, f"{own_project()}.")
+    names = (each.name for each in visible_pools(state))
+    return tuple(sorted(names, key=lambda name: name != first))
 
 
 @router.get("/status")
@@ -61,8 +78,6 @@ async def get_status(cluster: Cluster) -> Status:
     """The servers, capacity, copysets and recovery."""
     message = await cluster.leader_status()
     status, state = cluster_status(message), await cluster.state_as_of(message)
-    pools = visible_pools(state)
-    provisioned_bytes = sum(state.provisioned_bytes[p.pool_id] * p.replica_count for p in pools)
     servers = tuple(extended(Chunkserver, each) for each in status.chunkservers)
     up = (each for each in message.chunkservers if each.state == CHUNKSERVER_STATE_UP)
     room_bytes = sum(free_bytes(each.usage) for each in up)
@@ -70,7 +85,9 @@ async def get_status(cluster: Cluster) -> Status:
         Status,
         status,
         chunkservers=servers,
-        provisioned_bytes=provisioned_bytes,
+        pools=_pools_of_project(state) if own_project() else status.pools,
+        provisioned_bytes=_provisioned_bytes(state),
+        project_count=len(visible_projects(state)),
         free_bytes=min(room_bytes, status.capacity_bytes - status.used_bytes),
         pool_conditions=[record_from(PoolCondition, each) for each in message.pool_conditions],
     )

@@ -15,6 +15,7 @@ from curve_py.base.types import CHUNK_BYTES, CLAIM_LABEL
 from curve_py.client.core import requests
 from curve_py.client.pools.operations import selection
 from curve_py.client.pools.space import pool_space
+from curve_py.client.projects import operations as project_operations
 from curve_py.client.volumes import conditions, operations, publishing
 from curve_py.records.volumes import VolumeInfo, VolumeUsage, volume_info
 from curve_py.rules.selection import is_selector
@@ -22,13 +23,14 @@ from metaserver.api.convert import volume_message
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.identity import SAME_FATE, ClusterById, OfVolume
+from metaserver.api.rest.limits import QosChange
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Force, Limit, PathName
-from metaserver.domain.snapshot_index import common_ids
+from metaserver.domain.snapshot_index import By, common_ids
 from metaserver.domain.state import MetaState
 from metaserver.features.volumes import records
-from metaserver.service.acting_key import own_pool, visible_pools
+from metaserver.service.acting_key import visible_ids, visible_pools
 from metaserver.service.passes import in_slices
 
 router = api_router("/volumes", tag="volumes")
@@ -56,7 +58,7 @@ class VolumePage(shapes.Page):
 class NewLayout(shapes.Body):
     name: shapes.Name
     size: shapes.Size
-    pool: shapes.Text = "default"
+    pool: shapes.Text = Field("", description="By default the key's, the project's or `default`.")
     stripe_unit_bytes: shapes.Count = CHUNK_BYTES
     stripe_count: shapes.Count = 1
 
@@ -91,18 +93,6 @@ class LabelChange(shapes.Body):
     """The value null removes a label. Labels that are left out stay."""
 
     labels: dict[shapes.Name, shapes.Text | None]
-
-
-class QosChange(shapes.Body):
-    """A limit that is left out stays, and 0 removes it. Bandwidths are per second."""
-
-    iops: shapes.Amount | None = None
-    read_iops: shapes.Amount | None = None
-    write_iops: shapes.Amount | None = None
-    bandwidth: shapes.Size | None = None
-    read_bandwidth: shapes.Size | None = None
-    write_bandwidth: shapes.Size | None = None
-    burst_seconds: shapes.Amount | None = None
 
 
 class NewPublication(shapes.Body):
@@ -193,6 +183,7 @@ async def list_volumes(
     with_selector: bool = False,
     volume_id: OfVolume = 0,
     pool: shapes.OfPool = "",
+    project: Filter = "",
     label: shapes.WithLabels = (),
     health: Health = "",
     sort: Literal["id", "name", "claim", "pool", "size", "used"] = "id",
@@ -207,8 +198,12 @@ async def list_volumes(
     if with_selector and is_selector(search):
         label, search = (*label, search), ""
     wanted = await cluster.run(selection(pool, label))
+    if project:  # the leader refuses one that is unknown, or is not the key's
+        await cluster.run(project_operations.get(project))
     state = await cluster.current_state()
-    ids = state.plain_ids_in(own_pool() or pool)
+    ids = visible_ids(state, By.POOL_VOLUME, pool)
+    if project:
+        ids = common_ids(state.snapshots.find(By.PREFIX_VOLUME, project), ids)
     if volume_id:
         ids = common_ids([volume_id], ids)
     if label:

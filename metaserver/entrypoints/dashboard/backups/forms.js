@@ -6,6 +6,7 @@ import { html } from "../libraries.js";
 import { RepositoryField, s3Fields, URL_HINT, usualRepository } from "../repositories/field.js";
 import { volumeLink } from "../route.js";
 import { Field, Optional } from "../widgets/dialog.js";
+import { NameField } from "../widgets/scope.js";
 import { withConsent } from "./consent.js";
 
 /** @typedef {import("../widgets/dialog.js").Form} Form */
@@ -51,7 +52,7 @@ export const restore = (backup, repository) => ({
   needs: "restore_backup",
   title: `Restore ${backup.name}`,
   explanation: `${whose(backup)}The new volume can be used at once, while it loads.`,
-  fields: html`<${Field} label="Name of the new volume" name="name" />`,
+  fields: html`<${NameField} label="Name of the new volume" />`,
   verb: "Restore",
   async submit({ name }) {
     const created = await api.restore(exactName(backup), backup.url, name, repository);

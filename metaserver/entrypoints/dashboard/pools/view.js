@@ -6,6 +6,7 @@ import { interval, percent, size } from "../format.js";
 import { html } from "../libraries.js";
 import { poolSpaceColumns } from "../overview/capacity.js";
 import { poolStateColumn } from "../overview/pool_state.js";
+import * as projectForms from "../projects/forms.js";
 import { listLink } from "../route.js";
 import { Field, Optional, Select } from "../widgets/dialog.js";
 import { Fill } from "../widgets/indicators.js";
@@ -17,6 +18,7 @@ import {
   textColumn,
 } from "../widgets/layout.js";
 import { Listing } from "../widgets/listing.js";
+import { furtherLimits, quotaFields, settingsBody } from "../widgets/quotas.js";
 import { PoolSpace } from "./space.js";
 
 /** @typedef {import("../widgets/dialog.js").Form} Form */
@@ -28,11 +30,14 @@ const limitsOf = ({ quota_bytes, overcommit_percent, trash_seconds }) => ({
   trash_time: trash_seconds ? interval(trash_seconds) : "none",
 });
 
-/** @param {Record<string, string>} hints */
-const limitFields = (hints) => html`
-  <${Optional} label="Quota" name="quota" placeholder=${hints.quota} />
-  <${Optional} label="Overcommitment" name="overcommit" placeholder=${hints.overcommit} />
-  <${Optional} label="Trash time" name="trash_time" placeholder=${hints.trash_time} />`;
+/** @type {(hints: Record<string, string>, pool?: api.Answer) => unknown} */
+const limitFields = (hints, pool) =>
+  quotaFields(
+    pool,
+    html`
+    <${Optional} label="Overcommitment" name="overcommit" placeholder=${hints.overcommit} />
+    <${Optional} label="Trash time" name="trash_time" placeholder=${hints.trash_time} />`,
+  );
 
 const LOCALITIES = [
   ["zone", "zone: replicas in the client's zone"],
@@ -44,13 +49,11 @@ const LOCALITIES = [
 const localityField = (unset) =>
   html`<${Select} label="Locality" name="locality" options=${[["", unset], ...LOCALITIES]} />`;
 
-/** @param {Record<string, string>} values */
-const filled = (values) => Object.fromEntries(Object.entries(values).filter(([, text]) => text));
-
 /** @param {api.Answer} pool */
 function summary(pool) {
   const { quota, overcommit, trash_time } = limitsOf(pool);
-  return `Pool ${pool.name} has quota ${quota}, overcommitment ${overcommit}, trash time ${trash_time}, locality ${pool.locality}.`;
+  const further = furtherLimits(pool).join("; ");
+  return `Pool ${pool.name} has quota ${quota}, overcommitment ${overcommit}, trash time ${trash_time}, locality ${pool.locality}.${further && ` It allows ${further}.`}`;
 }
 
 /** @type {() => Form} */
@@ -61,10 +64,10 @@ const create = () => ({
   fields: html`
     <${Field} label="Name" name="name" />
     <${Optional} label="Disk class" name="disk_class" placeholder="such as nvme" />
-    ${limitFields({ quota: "such as 10TiB", overcommit: "such as 150%", trash_time: "such as 7d" })}
+    ${limitFields({ overcommit: "such as 150%", trash_time: "such as 7d" })}
     ${localityField("on if it has several hosts")}`,
   verb: "Create",
-  submit: async (values) => summary(await api.createPool(filled(values))),
+  submit: async (values) => summary(await api.createPool(settingsBody(values))),
 });
 
 /** @type {(pool: api.Answer) => Form} */
@@ -72,9 +75,9 @@ const change = (pool) => ({
   needs: "update_pool",
   title: `Settings of ${pool.name}`,
   explanation: 'An empty field leaves its setting as it is, and "none" removes the setting.',
-  fields: html`${limitFields(limitsOf(pool))}${localityField(`leave it at ${pool.locality}`)}`,
+  fields: html`${limitFields(limitsOf(pool), pool)}${localityField(`leave it at ${pool.locality}`)}`,
   verb: "Save",
-  submit: async (values) => summary(await api.updatePool(pool, filled(values))),
+  submit: async (values) => summary(await api.updatePool(pool, settingsBody(values))),
 });
 
 /** @type {(pool: api.Answer) => Form} */
@@ -116,7 +119,11 @@ const columnsWith = (status, health) => [
   ...poolSpaceColumns(health),
   fillColumn(status.chunkservers),
   sizeColumn("Provisioned", "provisioned_bytes"),
-  { ...sizeColumn("Quota", "quota_bytes"), cell: (pool) => limitsOf(pool).quota },
+  {
+    ...sizeColumn("Quota", "quota_bytes"),
+    cell: (pool) =>
+      html`${limitsOf(pool).quota}${furtherLimits(pool).map((text) => html`<p class="muted">${text}</p>`)}`,
+  },
   { ...countColumn("Trash time", "trash_seconds"), cell: (pool) => limitsOf(pool).trash_time },
   textColumn("Locality", "locality"),
   actionColumn(
@@ -127,12 +134,13 @@ const columnsWith = (status, health) => [
 ];
 
 /** @param {import("../app.js").ViewProps} props */
-export function Pools({ status, health, query }) {
+export function Pools({ status, health, pools, query }) {
   const name = query.get("name");
   if (name) return html`<${PoolSpace} key=${name} name=${name} />`;
   return html`
     <${Listing} title="Pools" load=${api.pools} columns=${columnsWith(status, health)}
         id="pool_id" empty="There is no pool yet.">
+      ${!status.project_count && html`<${Action} form=${projectForms.create(pools)}>Create project<//>`}
       <${Action} primary form=${create()}>Create pool<//>
     <//>`;
 }

@@ -7,6 +7,7 @@ import { html, useState } from "../libraries.js";
 import { RepositoryField } from "../repositories/field.js";
 import { managedWarning } from "../repositories/list.js";
 import { Choice, Field, Optional, Select } from "../widgets/dialog.js";
+import { NameField } from "../widgets/scope.js";
 
 /** @typedef {import("../widgets/dialog.js").Form} Form */
 
@@ -32,7 +33,7 @@ function Selector({ old }) {
     </div>`;
   return html`
     <div class="pairs">
-      <${Field} label="Name" name="name" defaultValue=${name} disabled=${Boolean(old)} />
+      <${NameField} label="Name" defaultValue=${name} disabled=${Boolean(old)} />
       <${Select} label="Volumes" name="scope" options=${SCOPES} value=${scope} onChoose=${setScope} />
     </div>
     ${scope === "some" && lists}`;

@@ -1,12 +1,13 @@
 // The named repositories, and the forms that change them. No answer has a stored secret.
 
-import { Action } from "../actions.js";
+import { Action, useActions } from "../actions.js";
 import * as api from "../api.js";
 import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
 import { listLink } from "../route.js";
 import { Choice, Field, Optional, Select } from "../widgets/dialog.js";
 import { actionColumn, Card, nameColumn, Table } from "../widgets/layout.js";
+import { NameField } from "../widgets/scope.js";
 import { s3Fields, URL_HINT } from "./field.js";
 
 /** @typedef {import("../widgets/dialog.js").Form} Form */
@@ -21,6 +22,13 @@ const keyField = () => html`
       placeholder="age1… or AGE-SECRET-KEY-1…" />
   <p class="muted">With a public key, a restore needs your key file. With the private key, the cluster can restore by itself. Keep a copy of it outside the cluster.</p>`;
 
+/** @param {{pools: string[]}} props The name of a project's repository says whom it is for. */
+function Audience({ pools }) {
+  if (useActions().session.project) return null;
+  const options = [["", "All pools"], ...pools.map((pool) => [pool, `Pool ${pool} and its keys`])];
+  return html`<${Select} label="For" name="pool" options=${options} />`;
+}
+
 /** @type {(pools: string[]) => Form} */
 const create = (pools) => ({
   needs: "create_repository",
@@ -29,9 +37,8 @@ const create = (pools) => ({
     "The cluster keeps its URL, credentials and key, so that backups, policies and mirrors need only its name.",
   fields: html`
     <div class="pairs">
-      <${Field} label="Name" name="name" />
-      <${Select} label="For" name="pool"
-          options=${[["", "All pools"], ...pools.map((pool) => [pool, `Pool ${pool} and its keys`])]} />
+      <${NameField} label="Name" />
+      <${Audience} pools=${pools} />
     </div>
     <${Field} label="URL" name="url" placeholder=${URL_HINT} />
     ${s3Fields()}${keyField()}`,

@@ -6,7 +6,7 @@ import { size } from "../format.js";
 import { html } from "../libraries.js";
 import { volumeLink } from "../route.js";
 import { Consequence, claimWarning } from "../volumes/forms.js";
-import { Field, Optional, PoolField } from "../widgets/dialog.js";
+import { Field, Optional } from "../widgets/dialog.js";
 import { State } from "../widgets/indicators.js";
 import {
   actionColumn,
@@ -16,6 +16,7 @@ import {
   textColumn,
 } from "../widgets/layout.js";
 import { Listing } from "../widgets/listing.js";
+import { NameField, PoolField } from "../widgets/scope.js";
 
 /** @typedef {import("../widgets/dialog.js").Form} Form */
 
@@ -30,7 +31,7 @@ const create = (pools) => ({
   title: "Create a share",
   explanation: "Many machines can mount a share at once, over NFS.",
   fields: html`
-    <${Field} label="Name" name="name" />
+    <${NameField} label="Name" />
     <${Field} label="Size" name="size" placeholder="such as 100GiB" />
     <${Optional} label="Networks to admit" name="allow" placeholder=${NETWORK_HINT} />
     <${PoolField} pools=${pools} />`,

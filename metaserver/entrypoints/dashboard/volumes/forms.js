@@ -7,7 +7,8 @@ import { html } from "../libraries.js";
 import { ONCE, usePoll } from "../poll.js";
 import { s3Fields } from "../repositories/field.js";
 import { volumeLink } from "../route.js";
-import { Field, Optional, PoolField, Told } from "../widgets/dialog.js";
+import { Field, Optional, Told } from "../widgets/dialog.js";
+import { NameField, PoolField } from "../widgets/scope.js";
 
 /** @typedef {import("../widgets/dialog.js").Form} Form */
 
@@ -17,7 +18,7 @@ export const create = (pools) => ({
   title: "Create a volume",
   explanation: "A volume is thin: it takes space only when data is written.",
   fields: html`
-    <${Field} label="Name" name="name" />
+    <${NameField} label="Name" />
     <${Field} label="Size" name="size" placeholder="such as 10GiB" />
     <${PoolField} pools=${pools} />`,
   verb: "Create",
@@ -34,7 +35,7 @@ export const importImage = (pools) => ({
   title: "Import a disk image",
   explanation: html`The new volume can be used at once, while it loads. For a local or compressed file, use <code>curve volume import</code>.`,
   fields: html`
-    <${Field} label="Name of the new volume" name="name" />
+    <${NameField} label="Name of the new volume" />
     <${Field} label="URL of the image" name="url" placeholder="https://HOST/disk.qcow2 or s3://BUCKET/KEY" />
     <div class="pairs">
       <${Optional} label="Size" name="size" placeholder="that of the image" />
@@ -79,7 +80,7 @@ export const clone = (source) => ({
   needs: "clone_volume",
   title: `Clone ${source.name}`,
   explanation: "The clone is writable at once, and keeps its data when the source is deleted.",
-  fields: html`<${Field} label="Name of the clone" name="name" />`,
+  fields: html`<${NameField} label="Name of the clone" />`,
   verb: "Clone",
   async submit({ name }) {
     await api.clone(source, name);

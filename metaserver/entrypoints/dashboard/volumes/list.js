@@ -41,17 +41,17 @@ const columnsWith = (conditionOf) => [
   countColumn("Snapshots", "snapshot_count"),
 ];
 
-/** @param {{search: string, health: string, pool: string, pools?: string[]}} props */
-export function VolumeList({ search, health, pool, pools }) {
-  const filters = { health, pool, search };
+/** @param {{search: string, health: string, pool: string, project: string, pools?: string[]}} props */
+export function VolumeList({ search, health, pool, project, pools }) {
+  const filters = { health, pool, project, search };
   const [order, setOrder] = useKept("order");
   const load = async (after) => ({
     ...(await api.volumes(filters, after, order)),
-    empty: emptyText(search, health, pool),
+    empty: emptyText(search, health, pool, project),
   });
   const { page, pager, problem, isFilterGone } = usePages(
     load,
-    [search, health, pool, order],
+    [search, health, pool, project, order],
     health || order.sort === "used" ? { intervalMs: FILTERED_INTERVAL_MS } : {},
   );
   const selection = useSelection(page?.volumes);
@@ -64,9 +64,14 @@ export function VolumeList({ search, health, pool, pools }) {
     ...ioColumns((volume) => rates?.get(volume.volume_id)),
   ];
   const linkWith = (change) => listLink("volumes", { ...filters, ...change });
-  useWithoutGone(isFilterGone, linkWith({ pool: "" }));
+  useWithoutGone(isFilterGone, linkWith({ pool: "", project: "" }));
   const filter = (name) => (event) => replaceLink(linkWith({ [name]: event.target.value }));
   const poolNames = [...new Set([...(pools ?? []), pool])].filter(Boolean);
+  const projectFilter = html`
+    <select aria-label="Only one project" value=${project} onChange=${filter("project")}>
+      <option value="">Any project</option>
+      <option value=${project}>Project ${project}</option>
+    </select>`;
   const table = html`
     <${Table} columns=${columns} rows=${page?.volumes} id="volume_id" empty=${page?.empty}
         sorting=${[order, setOrder]} />`;
@@ -91,6 +96,7 @@ export function VolumeList({ search, health, pool, pools }) {
             <option value="">Any pool</option>
             ${poolNames.map((name) => html`<option>${name}</option>`)}
           </select>
+          ${project && projectFilter}
         </div>
         ${pager}
       </header>

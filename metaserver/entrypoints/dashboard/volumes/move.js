@@ -5,8 +5,9 @@ import * as api from "../api.js";
 import { html, useEffect } from "../libraries.js";
 import { usePoll } from "../poll.js";
 import * as parts from "../tasks/parts.js";
-import { Choice, PoolField } from "../widgets/dialog.js";
+import { Choice } from "../widgets/dialog.js";
 import { Card } from "../widgets/layout.js";
+import { PoolField } from "../widgets/scope.js";
 
 /** @param {string | undefined} claim */
 const claimWarning = (claim) =>

@@ -12,5 +12,5 @@ export function Volumes({ status, pools, query }) {
     ? html`<${VolumeDetail} key=${id || name} name=${name} id=${id} status=${status}
         pools=${pools} />`
     : html`<${VolumeList} search=${query.get("search") ?? ""} health=${query.get("health") ?? ""}
-        pool=${query.get("pool") ?? ""} pools=${pools} />`;
+        pool=${query.get("pool") ?? ""} project=${query.get("project") ?? ""} pools=${pools} />`;
 }

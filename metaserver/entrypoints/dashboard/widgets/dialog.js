@@ -95,14 +95,6 @@ export function Choice({ label, ...input }) {
  */
 export const Told = ({ name, value }) => html`<input type="hidden" name=${name} value=${value} />`;
 
-/** @param {{pools: string[]}} props */
-export function PoolField({ pools }) {
-  return html`
-    <label>Pool<select name="pool">
-      ${pools.map((pool) => html`<option defaultSelected=${pool === "default"}>${pool}</option>`)}
-    </select></label>`;
-}
-
 /**
  * @param {{label: string, options: string[][], onChoose: (value: string) => void}} props
  * Each option is a value and its text. All other properties go to the element.

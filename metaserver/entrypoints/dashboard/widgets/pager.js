@@ -30,10 +30,11 @@ export function useCursors(list, inputs, first) {
 /**
  * @param {(after: number) => Promise<import("../api.js").Answer>} load
  * @param {unknown[]} inputs A change of one of these starts over at the first page.
- * @param {{intervalMs?: number}} [options]
+ * @param {{intervalMs?: number, noun?: string}} [options] A page has its rows under the noun's plural.
  */
-export function usePages(load, inputs, options) {
-  const { question, cursors, cursor: after, turn: turnFor } = useCursors("volumes", inputs, 0);
+export function usePages(load, inputs, { noun = "volume", ...options } = {}) {
+  const list = `${noun}s`;
+  const { question, cursors, cursor: after, turn: turnFor } = useCursors(list, inputs, 0);
   const loadPage = async () => ({ ...(await load(after).catch(refused)), question, cursors });
   const { data, error } = usePoll(loadPage, [question, after], options);
   const isCurrent = data?.question === question;
@@ -42,14 +43,14 @@ export function usePages(load, inputs, options) {
   const refusal = isCurrent ? data.refusal : undefined;
   const turn = (cursors) => turnFor(cursors, page.question);
   useLayoutEffect(() => {
-    if (page?.cursors.length > 1 && !page.volumes.length) turn(page.cursors.slice(0, -1));
+    if (page?.cursors.length > 1 && !page[list].length) turn(page.cursors.slice(0, -1));
   }, [page]);
   return {
     page,
     error,
     isFilterGone: refusal?.status === 404,
     problem: refusal && html`<${Problem} error=${refusal} />`,
-    pager: page && html`<${Pager} ...${page} turn=${turn} />`,
+    pager: page && html`<${Pager} ...${page} noun=${noun} turn=${turn} />`,
   };
 }
 
@@ -59,7 +60,7 @@ function refused(error) {
   return { refusal: error };
 }
 
-function Pager({ cursors, next, total, turn }) {
+function Pager({ cursors, next, total, noun, turn }) {
   const pageCount = Math.max(cursors.length, Math.ceil(total / VOLUMES_PER_PAGE));
   const turning = html`
     <span class="muted">· Page ${cursors.length} of ${count(pageCount)}</span>
@@ -67,6 +68,6 @@ function Pager({ cursors, next, total, turn }) {
     <button disabled=${next === null} onClick=${() => turn([...cursors, next])}>Next</button>`;
   return html`
     <nav class="row" aria-label="Pages" aria-live="polite">
-      <span class="muted">${counted(total, "volume")}</span>${pageCount > 1 && turning}
+      <span class="muted">${counted(total, noun)}</span>${pageCount > 1 && turning}
     </nav>`;
 }
