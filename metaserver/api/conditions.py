@@ -87,8 +87,9 @@ def names_repository(remote: Any) -> bool:
 
 
 def check_url(key: KeyRecord, url: str, has_credentials: bool) -> None:
-    """A worker's directories and its own S3 credentials may reach the backups of any pool."""
-    if key.pool and not url.lower().startswith(("s3://", "http://", "https://")):
-        forbid(key, "use a directory on a server", "Use S3, or a key for all pools.")
-    if key.pool and url.lower().startswith("s3://") and not has_credentials:
+    """A worker's directories and its own S3 credentials may reach the backups of any tenant."""
+    if key.scope and not url.lower().startswith(("s3://", "http://", "https://")):
+        wider = "without a project" if key.project else "for all pools"
+        forbid(key, "use a directory on a server", f"Use S3, or a key {wider}.")
+    if key.scope and url.lower().startswith("s3://") and not has_credentials:
         forbid(key, "use the cluster's S3 credentials", "Give an access key of your own.")

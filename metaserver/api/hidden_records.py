@@ -15,7 +15,7 @@ from typing import Any
 
 from curve_py.access.key import Role
 from curve_py.base.command_text import command_text
-from metaserver.domain.key_scope import holds
+from metaserver.domain.key_scope import holds, transfer_in_scope
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState, not_found
 from metaserver.domain.touches import NOTHING, TOUCHES, named_volumes, values
@@ -69,6 +69,8 @@ def _task_of(
             return None
         if key is None or key.is_unlimited:
             return task
+        if not transfer_in_scope(state, key, task.transfer_id):
+            return None
         if task.is_local:  # the client that has the file is the worker
             return task if key.role in (Role.ADMIN, Role.PROVISIONER, Role.WORKER) else None
         return task if key.role is Role.WORKER and not (task.move and key.pool) else None

@@ -13,7 +13,7 @@ from typing import Any, NoReturn
 
 from curve_py.access.key import Role
 from curve_py.base.types import name_prefix
-from metaserver.domain.projects import owning_name
+from metaserver.domain.projects import owning_name, project_of
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
@@ -99,6 +99,8 @@ def transfer_in_scope(state: MetaState, key: KeyRecord, transfer_id: int) -> boo
 
 
 def mirror_in_scope(state: MetaState, key: KeyRecord, name: str) -> bool:
+    if key.pool and project_of(state, name):
+        return False
     found, member_ids = state.mirrors.get(name), state.snapshots.find(By.MIRROR, name)
     if not found or not key.scope:
         return True

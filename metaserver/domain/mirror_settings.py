@@ -136,8 +136,9 @@ def _named_backup(state: MetaState, volume: Volume, wanted: MemberSchedule) -> R
     if repository is None or not wanted.backs_up:
         return None
     owner = state.transfers.open[state.mirrors[place_of(volume).name].transfer_id].remote.owner
-    key, pool_name = state.keys.get(owner.key) if owner else None, state.pools[volume.pool_id].name
-    if repository.pool not in ("", pool_name) or not repositories.may_use(key, repository):
+    key = state.keys.get(owner.key) if owner else None
+    is_barred = repositories.limit_for(state, repository.name, volume)
+    if is_barred or not repositories.may_use(key, repository):
         return None
     backup = Remote(
         repository.name,

@@ -13,10 +13,11 @@ from collections.abc import Iterable, Sequence, Set
 from dataclasses import replace
 
 from curve_py.base.command_text import command_text
-from curve_py.base.types import MIRROR_VOLUMES_MAX
+from curve_py.base.types import MIRROR_VOLUMES_MAX, name_prefix
 from metaserver.domain import schedules
 from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.mirror_settings import place_of, settings_of
+from metaserver.domain.projects import may_serve
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.snapshot_index import By, common_ids
 from metaserver.domain.state import MetaState
@@ -49,6 +50,17 @@ def need_token(state: MetaState, name: str, token: int) -> Mirror:
     if mirror.token != token:
         raise RefusedError(Reason.FENCED, f"Mirror '{name}' has changed meanwhile.")
     return mirror
+
+
+def check_admits(state: MetaState, name: str, volume_name: str) -> None:
+    """The refusal does not repeat the volume's name, which may be another project's."""
+    if not may_serve(state, name, volume_name):
+        project = name_prefix(name)
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Mirror '{name}' takes only volumes of project '{project}'.",
+            f"In the primary cluster, give it only volumes whose names begin with '{project}.'.",
+        )
 
 
 def follows_members(state: MetaState) -> bool:

@@ -7,12 +7,16 @@ policy, begins no backup and deletes nothing. Thread: the asyncio loop.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from curve_py.base.types import CLAIM_LABEL
 from curve_py.rules.labels import holds
-from metaserver.domain.key_scope import is_revoked
+from metaserver.domain.key_scope import is_revoked, may_use_pool, policy_in_scope
+from metaserver.domain.projects import may_serve, project_of
+from metaserver.domain.snapshot_index import By, common_ids
 from metaserver.domain.state import MetaState
+from metaserver.features.access.records import KeyRecord
 from metaserver.features.policies.records import Policy
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.volumes.records import Volume
@@ -22,10 +26,29 @@ def selects(state: MetaState, policy: Policy, volume: Volume) -> bool:
     wanted, pool = policy.selector, state.pools[volume.pool_id].name
     if policy.key_pool not in ("", pool) or (wanted.pools and pool not in wanted.pools):
         return False
+    if not may_serve(state, policy.name, volume.name):
+        return False
     if wanted.namespaces and _namespaces(state, volume).isdisjoint(wanted.namespaces):
         return False
     labels = dict(volume.labels)
     return all(holds(each, labels) for each in wanted.labels)
+
+
+def candidate_ids(state: MetaState, policy: Policy) -> Sequence[int]:
+    """The volumes outside the trash that some selector of this policy could select."""
+    project = project_of(state, policy.name)
+    return state.snapshots.find(By.PREFIX_VOLUME, project.name) if project else state.plain_ids
+
+
+def covered_count(state: MetaState, key: KeyRecord | None, policy: Policy) -> int:
+    """How many of the key's volumes have the policy's schedule."""
+    index = state.snapshots
+    pools = (p for p in state.pools.values() if key is None or may_use_pool(state, key, p.name))
+    covered = [index.find(By.COVERED, (policy.name, each.pool_id)) for each in pools]
+    if key and key.project and not policy_in_scope(key, policy):
+        own = index.find(By.PREFIX_VOLUME, key.project)
+        covered = [common_ids(own, each) for each in covered]
+    return sum(map(len, covered))
 
 
 def _namespaces(state: MetaState, volume: Volume) -> set[str]:

@@ -1,7 +1,7 @@
 """The facts that a request can assume about a record, and the check that they still hold.
 
 Only the leader checks them, so no premise enters the log. For a limited key, the records of other
-pools do not exist. Thread: the asyncio loop.
+tenants do not exist. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from curve_py.base.types import CLAIM_LABEL
-from metaserver.domain.key_scope import in_scope, mirror_in_scope
+from metaserver.domain.key_scope import in_scope, may_use_pool, mirror_in_scope, policy_in_scope
+from metaserver.domain.policies import covered_count
 from metaserver.domain.repositories import need_repository
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.snapshot_index import By
@@ -70,16 +71,16 @@ def _trashed(state: MetaState, key: KeyRecord | None, name: str) -> Facts | None
 
 def _pool(state: MetaState, key: KeyRecord | None, name: str) -> Facts | None:
     pool = state.pool_of_name(name)
-    return {"pool_id": pool.pool_id} if pool and _reaches(key, name) else None
+    if pool is None or (key and not may_use_pool(state, key, name)):
+        return None
+    return {"pool_id": pool.pool_id}
 
 
 def _policy(state: MetaState, key: KeyRecord | None, name: str) -> Facts | None:
     policy = state.policies.get(name)
-    if policy is None or not _reaches(key, policy.key_pool):
+    if policy is None or (key and not policy_in_scope(key, policy)):
         return None
-    pools = (each for each in state.pools.values() if _reaches(key, each.name))
-    count = sum(len(state.snapshots.find(By.COVERED, (name, each.pool_id))) for each in pools)
-    return {"revision": policy.revision, "volume_count": count}
+    return {"revision": policy.revision, "volume_count": covered_count(state, key, policy)}
 
 
 def _repository(state: MetaState, key: KeyRecord | None, name: str) -> Facts | None:
@@ -91,10 +92,6 @@ def _mirror(state: MetaState, key: KeyRecord | None, name: str) -> Facts | None:
     if mirror is None or (key and not mirror_in_scope(state, key, name)):
         return None
     return {"mirror_id": mirror.mirror_id}
-
-
-def _reaches(key: KeyRecord | None, pool_name: str) -> bool:
-    return key is None or key.pool in ("", pool_name)
 
 
 _KINDS: dict[str, Callable[[MetaState, KeyRecord | None, str], Facts | None]] = {

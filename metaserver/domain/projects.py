@@ -28,6 +28,16 @@ def project_of(state: MetaState, name: str) -> Project | None:
     return state.projects.get(name_prefix(name)) if state.projects else None
 
 
+def may_serve(state: MetaState, name: str, volume_name: str) -> bool:
+    """Whether a policy, a mirror or a repository of this name may have to do with the volume."""
+    project = project_of(state, name)
+    return project is None or project.name == name_prefix(volume_name)
+
+
+def changes_owner(state: MetaState, name: str, new_name: str) -> bool:
+    return project_of(state, name) is not project_of(state, new_name)
+
+
 def need_project(state: MetaState, name: str) -> Project:
     if name not in state.projects:
         message = f"There is no project {name!r:.130}."

@@ -2,19 +2,22 @@
 
 Schedules and transfers store only the name, which is resolved when a worker gets a transfer.
 Invariants: no command brings an unknown name into the state. A pool's repository gets only that
-pool's data, because the pool's keys can read all of it. Thread: the asyncio loop.
+pool's data, because the pool's keys can read all of it. The same holds for a project's repository,
+also for what is sent to its URL. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import fields, is_dataclass, replace
 from functools import cache
 from typing import Any, get_args, get_type_hints
 
-from curve_py.backup.location import Location, parse_location
+from curve_py.backup.location import Location, absolute_location, parse_location
+from curve_py.base.types import name_prefix
 from curve_py.errors import InvalidError
+from metaserver.domain.projects import may_serve, project_of
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
@@ -22,17 +25,20 @@ from metaserver.domain.touches import TOUCHES, named_volumes, values
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.repositories.records import NamedRepository
 from metaserver.features.transfers.records import Remote, Transfer, TransferKind
+from metaserver.features.volumes.records import Volume
 
 
 def may_use(key: KeyRecord | None, repository: NamedRepository) -> bool:
+    if key and key.project:
+        return name_prefix(repository.name) == key.project
     return key is None or key.pool in ("", repository.pool)
 
 
 def need_repository(state: MetaState, name: str, key: KeyRecord | None = None) -> NamedRepository:
-    """For a limited key, only its pool's repositories exist. Raises RefusedError."""
+    """For a limited key, only its own repositories exist. Raises RefusedError."""
     found = state.repositories.get(name)
     if found is None or not may_use(key, found):
-        scope = f" for pool '{key.pool}'" if key and key.pool else ""
+        scope = f" for {key.scope}" if key and key.scope else ""
         message = f"There is no repository {name!r:.130}{scope}."
         remedy = "See `curve repository list`, or write s3://BUCKET/PREFIX or file:///DIRECTORY."
         raise RefusedError(Reason.NOT_FOUND, message, remedy)
@@ -86,6 +92,55 @@ def check_pools(repository: NamedRepository, pool_names: Iterable[str]) -> None:
         )
 
 
+def limit_for(state: MetaState, repository_name: str, volume: Volume) -> str:
+    """A sentence if there is such a repository, and it does not take the volume."""
+    if (named := state.repositories.get(repository_name)) is None:
+        return ""
+    if named.pool not in ("", state.pools[volume.pool_id].name):
+        return f"Repository '{named.name}' takes only volumes of pool '{named.pool}'."
+    return "" if may_serve(state, named.name, volume.name) else _only_own(named.name)
+
+
+def _only_own(name: str) -> str:
+    return f"Repository '{name}' takes only volumes of project '{name_prefix(name)}'."
+
+
+def overlap(*urls: str) -> bool:
+    """Endpoints do not count, because one server has many addresses."""
+    outer, inner = sorted(each.partition("?")[0].rstrip("/") + "/" for each in urls)
+    return inner.startswith(outer)
+
+
+def canonical(url: str) -> str:
+    """As a named repository stores it. gRPC stores any other URL without parsing it."""
+    with contextlib.suppress(InvalidError):
+        return str(absolute_location(url))
+    return url
+
+
+def check_senders(state: MetaState, remote: Remote, names: Collection[str]) -> None:
+    """Keeps the data of others out of a project's repository. Raises RefusedError.
+
+    The names are those of volumes, policies or mirrors. An empty one stands for the metadata.
+    """
+    if not state.projects:
+        return
+    if remote.repository:
+        if not all(may_serve(state, remote.repository, each) for each in names):
+            remedy = "Use another repository. A policy or a mirror must be the project's too."
+            raise RefusedError(Reason.CONFLICT, _only_own(remote.repository), remedy)
+        return
+    url = canonical(remote.url)
+    for named in state.repositories.values():
+        is_barred = project_of(state, named.name) and overlap(named.url, url)
+        if is_barred and not all(may_serve(state, named.name, each) for each in names):
+            raise RefusedError(
+                Reason.CONFLICT,
+                f"{remote.place} overlaps a repository that takes only one project's volumes.",
+                "Choose another prefix.",
+            )
+
+
 def pools_sent_by(state: MetaState, transfer: Transfer) -> set[str]:
     if transfer.kind is TransferKind.METADATA:
         return {""}
@@ -106,18 +161,30 @@ def check_command(state: MetaState, command: Any) -> None:
                 pools += (state.pools[each.pool_id].name for each in named_volumes(state, command))
             if remote is not source:  # a load sends nothing
                 check_pools(repository, pools)
+    for remote in remotes_in(command, without="ended_backup") if state.projects else ():
+        if remote is not source:
+            check_senders(state, remote, _senders_in(state, command))
 
 
-def remotes_in(record: Any) -> Iterator[Remote]:
-    """At any depth of a command or a record."""
+def _senders_in(state: MetaState, command: Any) -> list[str]:
+    if hasattr(command, "source_id"):  # a clone's schedules send nothing of its source
+        return [command.name]
+    touches = TOUCHES[type(command)]
+    names = values(command, *touches.names, touches.mirror, touches.policy)
+    return [*names, *(each.name for each in named_volumes(state, command))]
+
+
+def remotes_in(record: Any, without: str = "") -> Iterator[Remote]:
+    """At any depth of a command or a record, except in the fields that are called `without`."""
     if isinstance(record, Remote):
         yield record
     elif isinstance(record, tuple):
         for each in record:
-            yield from remotes_in(each)
+            yield from remotes_in(each, without)
     else:
         for name in _fields_with_remotes(record.__class__):
-            yield from remotes_in(getattr(record, name))
+            if name != without:
+                yield from remotes_in(getattr(record, name), without)
 
 
 @cache

@@ -15,13 +15,14 @@ from typing import NamedTuple
 from curve_py.backup.layout import LEASE_SECONDS
 from curve_py.backup.ownership import is_in_history
 from curve_py.base import clock
-from curve_py.base.types import volume_uuid
+from curve_py.base.types import name_prefix, volume_uuid
 from curve_py.errors import BusyError, ConflictError
 from curve_py.proto.meta_pb2 import ClusterInfo
 from curve_py.proto.transfer_pb2 import RemainingBackup
 from curve_py.service.incarnation import Incarnation
 from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.snapshot_index import By
+from metaserver.domain.state import MetaState
 from metaserver.features.backups.commands.notes import (
     ForgetBackup,
     NoteBackupDamage,
@@ -29,7 +30,7 @@ from metaserver.features.backups.commands.notes import (
 )
 from metaserver.features.transfers.records import DamagedBackup
 from metaserver.features.volumes.records import LastBackup
-from metaserver.service.acting_key import is_visible
+from metaserver.service.acting_key import is_visible, own_project
 from metaserver.service.replicator import Replicator
 
 _DAY_MS = 86_400_000
@@ -44,6 +45,12 @@ class Restore(NamedTuple):
     reader: str  # as in its mark
     volume_id: int = 0
     ended: bool = False
+
+
+def is_note_visible(state: MetaState, note: DamagedBackup | Restore) -> bool:
+    """A note from before a volume came to its project has the names of the earlier owner."""
+    name = note.reader.partition("@")[2] if isinstance(note, Restore) else note.name
+    return own_project() in ("", name_prefix(name)) and is_visible(state, note.volume_id)
 
 
 class BackupNotes:
@@ -66,9 +73,7 @@ class BackupNotes:
         """The damaged backups about which `curve health` warns."""
         state, since_ms = self._replicator.state, clock.now_ms() - _SHOWN_MS
         recent = (each for each in self.damaged().values() if each.reported_at_ms > since_ms)
-        return [
-            e for e in recent if e.volume_id in state.volumes and is_visible(state, e.volume_id)
-        ]
+        return [e for e in recent if e.volume_id in state.volumes and is_note_visible(state, e)]
 
     async def note(self, damaged: Collection[DamagedBackup], intact: Collection[str]) -> None:
         """A repeated report is committed once a day."""
@@ -83,7 +88,7 @@ class BackupNotes:
 
         command = NoteBackupDamage(
             tuple(filter(is_news, damaged)),
-            tuple(b for b in intact if b in known and is_visible(state, known[b].volume_id)),
+            tuple(b for b in intact if b in known and is_note_visible(state, known[b])),
         )
         if command.damaged or command.intact:
             await self._replicator.submit(command)

@@ -10,7 +10,7 @@ from curve_py.backup.links import chain_of_volume
 from curve_py.base.types import volume_uuid
 from metaserver.domain.snapshot_index import common_ids
 from metaserver.domain.state import MetaState
-from metaserver.service.acting_key import own_pool
+from metaserver.service.acting_key import visible_ids
 from metaserver.service.passes import in_slices
 
 
@@ -21,7 +21,7 @@ async def names_by_chain(state: MetaState, search: str) -> dict[str, str]:
         return {}
     return {
         chain_of_volume(volume_uuid(state.cluster.cluster_id, volume_id)): volume.name
-        async for volume_id in in_slices(state.plain_ids_in(own_pool()))
+        async for volume_id in in_slices(visible_ids(state))
         if (volume := state.volumes.get(volume_id)) and wanted in volume.name.casefold()
     }
 
@@ -30,7 +30,7 @@ def renamed_to(state: MetaState, backup_name: str, snapshot: Description | None)
     """The present name of the backup's volume, unless the backup bears it."""
     if not (snapshot and state.cluster):
         return ""
-    if not common_ids([snapshot.volume_id], state.plain_ids_in(own_pool())):
+    if not common_ids([snapshot.volume_id], visible_ids(state)):
         return ""
     volume = state.volumes[snapshot.volume_id]
     # A cluster that is founded again repeats UUIDs, but not their times.

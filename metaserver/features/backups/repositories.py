@@ -2,7 +2,7 @@
 
 Invariant: stored credentials, and those of the metaserver's host, are used only for the endpoint,
 bucket and prefix of a schedule or an unfinished transfer that uses them itself. For any other
-bucket, the caller brings credentials, and a key that is limited to a pool always does.
+bucket, the caller brings credentials, and a key that is limited to a pool or a project always does.
 Thread: the asyncio loop.
 """
 
@@ -27,12 +27,19 @@ from metaserver.api.gatekeeper import judging
 from metaserver.api.rest.backend import Backend
 from metaserver.api.rest.shapes import PAGE_MAX
 from metaserver.domain.key_scope import forbid
+from metaserver.domain.projects import project_of
 from metaserver.domain.repositories import may_use, place_of
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.transfers import is_paused
 from metaserver.features.transfers.records import Remote, Transfer, TransferKind
-from metaserver.service.acting_key import acting_key, is_visible
+from metaserver.service.acting_key import (
+    acting_key,
+    is_task_visible,
+    is_visible,
+    own_project,
+    visible_ids,
+)
 from metaserver.service.passes import in_slices
 
 
@@ -53,6 +60,8 @@ async def urls_of(
     name_of = {url: name for name, url in named.items()}
     used = (name_of.get(e.url, e.url) for e in remotes if not e.repository or e.url in named)
     barred = {e.url for e in remotes if e.repository} & (state.repositories.keys() - named)
+    if own_project():
+        barred = {name for name in barred if not project_of(state, name)}
     return list(dict.fromkeys([*used, *named]))[:PAGE_MAX], sorted(barred)[:PAGE_MAX]
 
 
@@ -111,14 +120,20 @@ async def _remotes(
         transfers = state.transfers_named(volume_name)
         transfers.sort(key=lambda each: each.transfer_id in table.open)
     else:
-        ids = {index.find(By.TARGET, to)[-1] for to in index.targets() if to.is_running}
+        if own_project():  # the newest volume of a target may be another project's
+            ids = {i for i in visible_ids(state) if i in index.scheduled}
+        else:
+            ids = {index.find(By.TARGET, to)[-1] for to in index.targets() if to.is_running}
         transfers = [*table.ended.values(), *table.open.values()]
     async for volume in in_slices(state.volumes[i] for i in sorted(ids, reverse=True)):
         if is_visible(state, volume.volume_id):
             remotes += (each.backup for each in volume.schedules if each.backup)
     async for transfer in in_slices(reversed(transfers)):
         is_wanted = with_ended or transfer.transfer_id in table.open
-        if is_wanted and _uses_repository(transfer) and is_visible(state, transfer.volume_id):
+        is_own = is_visible(state, transfer.volume_id) and is_task_visible(
+            state, transfer.transfer_id
+        )
+        if is_wanted and is_own and _uses_repository(transfer):
             remotes.append(transfer.remote)
     return remotes
 

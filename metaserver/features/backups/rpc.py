@@ -1,7 +1,7 @@
 """The RPCs about backups of snapshots and of the metadata.
 
 A backup is named after a volume that may no longer exist, so the handlers of its notes apply a
-key's pool themselves.
+key's scope themselves.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ from metaserver.api.convert import check_reference, request_id_of
 from metaserver.api.rpc import CLUSTER_ADMINS, PROVISIONERS, VIEWERS, Calls, rpc, to
 from metaserver.domain.event_texts import Text
 from metaserver.domain.key_scope import forbid
+from metaserver.domain.repositories import canonical, may_use, overlap
 from metaserver.domain.state import MetaState
 from metaserver.domain.state_file import Capture
 from metaserver.domain.touches import SNAPSHOT, TASK, Touches
@@ -39,7 +40,7 @@ from metaserver.features.access.records import KeyRecord
 from metaserver.features.backups.commands.backups import CreateBackup, ScheduleMetadata
 from metaserver.features.backups.commands.notes import DAMAGED_MAX
 from metaserver.features.backups.commands.owners import AdoptBackups, BackupOrder, adoptable
-from metaserver.features.backups.notes import BackupNotes, Restore
+from metaserver.features.backups.notes import BackupNotes, Restore, is_note_visible
 from metaserver.features.policies.records import Policy
 from metaserver.features.snapshots.commands.schedules import completed
 from metaserver.features.snapshots.records import Schedule
@@ -48,7 +49,7 @@ from metaserver.features.transfers.convert import metadata_schedule_message
 from metaserver.features.transfers.records import DamagedBackup, Owner, Transfer
 from metaserver.features.transfers.rpc import TransferCalls
 from metaserver.features.volumes.records import Volume
-from metaserver.service.acting_key import acting_key, is_visible, own_pool
+from metaserver.service.acting_key import acting_key, is_limited, is_visible, own_project
 from metaserver.service.audit import record_change
 
 _PIECE_BYTES = 1024**2
@@ -152,13 +153,13 @@ class BackupCalls(Calls):
 
         def is_wanted(each: DamagedBackup | Restore) -> bool:
             is_named = each.backup.startswith(f"{request.backups_of}@")
-            return is_named and is_visible(state, each.volume_id)
+            return is_named and is_note_visible(state, each)
 
         return pb.BackupNotes(
             damaged=[damaged_message(e) for e in notes.damaged().values() if is_wanted(e)],
             restores=[_restore_message(state, e) for e in notes.restores() if is_wanted(e)],
             incarnation=notes.incarnation_text(),
-            has_all_restores=not own_pool(),
+            has_all_restores=not is_limited(),
         )
 
     @rpc(to(*PROVISIONERS, Role.WORKER))
@@ -177,6 +178,8 @@ class BackupCalls(Calls):
                 f"A backup is named VOLUME@ID, at a URL of at most {URL_CHARACTERS_MAX} characters."
             )
         state, notes = await self._replicator.read_barrier(), self._backup_notes
+        if _is_foreign(state, request.url):
+            return pb.BackupNotes()
         if reading:
             notes.lease(request.url, reading.backup, reading.reader, ended=reading.ended)
         notes.spare(request.url, request.spared)
@@ -231,12 +234,23 @@ class BackupCalls(Calls):
         )
 
 
+def _is_foreign(state: MetaState, url: str) -> bool:
+    """Whether a project's key speaks of another owner's repository, whose backups it could keep
+    from being restored or deleted.
+    """
+    if not own_project():
+        return False
+    others = (each for each in state.repositories.values() if not may_use(acting_key.get(), each))
+    place = canonical(url)
+    return any(overlap(each.url, place) for each in others)
+
+
 def _volume_of(state: MetaState, damaged: pb.DamagedBackup) -> Volume | None:
     """The two names differ after a rename. A limited key may speak only of its own directories."""
     volume = damaged.name.partition("@")[0]
     directory = damaged.backup.partition("@")[0]
     # A snapshot outlives its volume, and can still be the base of a backup.
-    names = [directory] if volume != directory and own_pool() else [volume, damaged.name]
+    names = [directory] if volume != directory and is_limited() else [volume, damaged.name]
     assert state.cluster is not None
     for found in filter(None, (state.find_volume(name, 0) for name in names)):
         volume_id = found.snapshot.volume_id if found.snapshot else found.volume_id
@@ -246,7 +260,7 @@ def _volume_of(state: MetaState, damaged: pb.DamagedBackup) -> Volume | None:
 
 
 def _restore_message(state: MetaState, restore: Restore) -> pb.BackupRestore:
-    is_shown = LEASE.fullmatch(restore.reader) or is_visible(state, restore.volume_id)
+    is_shown = LEASE.fullmatch(restore.reader) or is_note_visible(state, restore)
     reader = restore.reader if is_shown else "0@(hidden)"
     return pb.BackupRestore(backup=restore.backup, reader=reader, ended=restore.ended)
 

@@ -17,7 +17,7 @@ from curve_py.proto import policy_pb2 as pb
 from curve_py.proto.transfer_pb2 import Deletions
 from curve_py.rules.labels import parse_conditions
 from metaserver.domain.key_scope import is_revoked
-from metaserver.domain.policies import selects
+from metaserver.domain.policies import candidate_ids, selects
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.features.policies.commands.coverage import obstacle
@@ -29,7 +29,7 @@ from metaserver.features.snapshots.records import Schedule
 from metaserver.features.snapshots.retention_changes import Tally, counted, ended_backup
 from metaserver.features.transfers.records import Owner, Remote
 from metaserver.features.volumes.records import Volume
-from metaserver.service.acting_key import acting_key, own_pool
+from metaserver.service.acting_key import acting_key, is_pool_visible, own_pool
 from metaserver.service.passes import in_slices
 
 SELECTOR_CHARACTERS_MAX = 4096
@@ -89,7 +89,11 @@ async def policy_deletions(
     old, new, tally = as_schedule(before) if before else None, as_schedule(after), Tally(state)
     selects_others = before is None or before.selector != after.selector
     if old != new or selects_others:
-        ids = state.plain_ids if selects_others else state.snapshots.find(By.POLICY, after.name)
+        ids = (
+            candidate_ids(state, after)
+            if selects_others
+            else state.snapshots.find(By.POLICY, after.name)
+        )
         async for volume_id in in_slices(ids):
             volume = state.find_volume("", volume_id)
             if volume and selects(state, after, volume) and after.name not in volume.uncovered:
@@ -113,7 +117,7 @@ async def ended_protection(state: MetaState, before: Policy | None, after: Polic
         earlier and earlier.keep <= backup.keep and earlier.url == backup.url
     )
     dropped_count = unbacked_count = former_count = 0
-    async for volume_id in in_slices(state.plain_ids):
+    async for volume_id in in_slices(candidate_ids(state, after)):
         if (volume := state.find_volume("", volume_id)) is None:
             continue
         was_covered = before is not None and _covers(state, before, volume)
@@ -169,7 +173,8 @@ def _selector(state: MetaState, given: pb.PolicySelector, before: Policy) -> Sel
                 f"The policy of a key for pool '{before.key_pool}' reaches no other pool.",
                 "Create another policy with a key for all pools.",
             )
-        if pool not in before.selector.pools and state.pool_of_name(pool) is None:
+        is_known = state.pool_of_name(pool) and is_pool_visible(state, pool)
+        if pool not in before.selector.pools and not is_known:
             raise NotFoundError(f"There is no pool {pool!r:.80}.", "See: curve pool list")
     for name in given.namespaces:
         if not re.fullmatch("[a-z0-9][a-z0-9-]{0,62}", name):

@@ -12,19 +12,20 @@ from collections.abc import AsyncIterator, Callable, Container, Iterator, Sequen
 from dataclasses import dataclass, field
 
 from curve_py.base import clock
-from curve_py.base.types import CLAIM_LABEL
+from curve_py.base.types import CLAIM_LABEL, name_prefix
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import policy_pb2 as pb
 from curve_py.records.policies import PROTECTION_STATES as STATES
 from curve_py.rules.selection import Selection, is_selector
+from metaserver.domain.key_scope import mirror_in_scope
 from metaserver.domain.snapshot_index import By, common_ids
 from metaserver.domain.state import MetaState
-from metaserver.features.mirrors.sightings import Sightings, Verdict
+from metaserver.features.mirrors.sightings import Sightings
 from metaserver.features.policies.commands.policies import need_policy
 from metaserver.features.policies.troubles import find_suspects, schedule_trouble, uncovered_trouble
 from metaserver.features.transfers.workers import Workers
 from metaserver.features.volumes.records import Volume, facts_of
-from metaserver.service.acting_key import own_pool
+from metaserver.service.acting_key import acting_key, own_project, visible_ids
 from metaserver.service.passes import in_slices
 
 PAGE_MAX = 1000
@@ -39,7 +40,7 @@ class Protection:
     _workers: Workers
     _sightings: Sightings
     _damaged: Container[str]  # backups, as VOLUME@ID
-    _verdicts: dict[str, Verdict] = field(default_factory=dict)  # by mirror
+    _mirror_problems: dict[str, str] = field(default_factory=dict)  # by mirror
 
     async def page(self, request: pb.ListProtectionRequest) -> pb.ProtectionList:
         """A cursor holds the id and the state of a page's last volume. Raises CurveError."""
@@ -81,10 +82,11 @@ class Protection:
         if request.pool_name and state.pool_of_name(request.pool_name) is None:
             message = f"There is no pool {request.pool_name!r:.80}."
             raise NotFoundError(message, "See: curve pool list")
-        lists = [state.plain_ids_in(request.pool_name or own_pool())]
+        lists = [visible_ids(state, pool_name=request.pool_name)]
         if request.volume_name:
             lists.append([state.need_plain_volume(request.volume_name, 0, "protected").volume_id])
-        elif request.policy:
+        elif request.policy and own_project() in ("", name_prefix(request.policy)):
+            # For any other name, a project's key gets the same answer whether it exists or not.
             need_policy(state, request.policy)
         if request.policy:
             lists.append(state.snapshots.find(By.POLICY, request.policy))
@@ -120,12 +122,19 @@ class Protection:
         if volume.last_backup and volume.last_backup.backup in self._damaged:
             return "The newest backup is damaged."
         if volume.mirror:
-            if (name := volume.mirror.name) not in self._verdicts:
-                self._verdicts[name] = self._sightings.verdict(self._state.mirrors[name])
-            verdict = self._verdicts[name]
-            if verdict.state != "ok" or verdict.problem:
-                return f"Mirror '{name}': {verdict.problem or f'Its state is {verdict.state}.'}"
+            if (name := volume.mirror.name) not in self._mirror_problems:
+                self._mirror_problems[name] = self._mirror_problem(name)
+            return self._mirror_problems[name]
         return ""
+
+    def _mirror_problem(self, name: str) -> str:
+        """The details can name any member, so they are only for the keys that see the mirror."""
+        verdict, key = self._sightings.verdict(self._state.mirrors[name]), acting_key.get()
+        if verdict.state == "ok" and not verdict.problem:
+            return ""
+        if key and not mirror_in_scope(self._state, key, name):
+            return f"Mirror '{name}': It has a problem, which an admin of the cluster can see."
+        return f"Mirror '{name}': {verdict.problem or f'Its state is {verdict.state}.'}"
 
     def _has_scheduled_backup(self, volume: Volume) -> bool:
         return any(e.backed_up_at_ms for e in volume.schedules) and self._backup_at_ms(volume) > 0

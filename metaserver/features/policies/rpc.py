@@ -32,7 +32,7 @@ from metaserver.features.policies.times import zone_name
 from metaserver.features.policies.troubles import find_suspects, survey
 from metaserver.features.snapshots.retention_changes import refuse_deletions
 from metaserver.features.transfers.workers import Workers
-from metaserver.service.acting_key import own_pool
+from metaserver.service.acting_key import is_policy_visible
 from metaserver.service.passes import in_slices
 from metaserver.service.premises import asks_about_loss, check_loss
 
@@ -100,7 +100,7 @@ class PolicyCalls(Calls):
         state = await self._replicator.read_barrier()
         names = [request.name] if request.name else sorted(state.policies)
         found = [need_policy(state, name) for name in names]
-        own = (each for each in found if own_pool() in ("", each.key_pool))
+        own = filter(is_policy_visible, found)
         suspects = await find_suspects(state, self._workers)
         listed = [await self._message(each, suspects) async for each in in_slices(own)]
         return pb.PolicyList(policies=listed)

@@ -14,7 +14,7 @@ from curve_py.base.types import DELETED_MARK
 from curve_py.proto import policy_pb2 as pb
 from metaserver.domain import schedules
 from metaserver.domain.key_scope import is_revoked
-from metaserver.domain.policies import is_stopped
+from metaserver.domain.policies import candidate_ids, covered_count, is_stopped
 from metaserver.domain.snapshot_index import By, common_ids
 from metaserver.domain.state import MetaState
 from metaserver.features.policies.commands.coverage import obstacle
@@ -23,7 +23,7 @@ from metaserver.features.policies.times import zone_of
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.transfers.workers import Workers
 from metaserver.features.volumes.records import Volume
-from metaserver.service.acting_key import is_visible, own_pool
+from metaserver.service.acting_key import acting_key, is_policy_visible, is_visible
 from metaserver.service.passes import in_slices
 
 _NAMED_MAX = 3
@@ -93,8 +93,7 @@ async def survey(
 ) -> tuple[int, list[pb.PolicyTrouble]]:
     """Returns the number of covered volumes, and at most one trouble of each kind."""
     found: dict[str, pb.PolicyTrouble] = {}
-    pool_ids = (each.pool_id for each in state.pools.values() if own_pool() in ("", each.name))
-    count = sum(len(state.snapshots.find(By.COVERED, (policy.name, i))) for i in pool_ids)
+    count = covered_count(state, acting_key.get(), policy)
     selected = state.snapshots.find(By.POLICY, policy.name)
 
     def entry(trouble: Trouble) -> pb.PolicyTrouble:
@@ -122,7 +121,7 @@ async def survey(
             summed.volume_count += 1
             if summed.volume_count <= _NAMED_MAX:
                 summed.volumes.append(volume.name)
-    if count or own_pool() in ("", policy.key_pool):
+    if count or is_policy_visible(policy):
         for trouble in _own_troubles(state, policy, is_empty=not (count or found)):
             entry(trouble)
     return count, list(found.values())
@@ -144,7 +143,7 @@ def _own_troubles(state: MetaState, policy: Policy, *, is_empty: bool) -> Iterat
             yield Trouble("uncovered", f"It selects a deleted pool, and not the new pool '{name}'.")
     # A policy may precede its volumes, but a run for none of the present ones suggests a typo.
     is_narrow = any((policy.selector.pools, policy.selector.namespaces, policy.selector.labels))
-    if is_empty and is_narrow and policy.runs.serial and state.plain_volume_count:
+    if is_empty and is_narrow and policy.runs.serial and candidate_ids(state, policy):
         yield Trouble("empty", "")
 
 

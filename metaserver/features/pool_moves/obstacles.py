@@ -13,19 +13,22 @@ from curve_py.access.key import Role
 from curve_py.base.command_text import command_text
 from curve_py.base.types import POLICY_MARK
 from metaserver.domain import policies, quotas, repositories
+from metaserver.domain.key_scope import reaches
 from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.pool_moves import move_of, snapshots_of
+from metaserver.domain.projects import check_may_use
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.features.policies.records import Policy
 from metaserver.features.pools.records import Pool
 from metaserver.features.snapshots.chains import CHAIN_SNAPSHOTS_MAX
-from metaserver.features.transfers.records import Remote, Transfer
+from metaserver.features.transfers.records import Transfer
 from metaserver.features.volumes.records import Volume, check_intact, data_id, freeing, moves_in
 
 
 def check_movable(state: MetaState, volume: Volume, pool: Pool) -> None:
     """Raises RefusedError."""
+    check_may_use(state, volume.name, pool)
     for cause, remedy in _lasting(state, volume, pool):
         message = f"Volume '{volume.name}' cannot move to pool '{pool.name}', because {cause}."
         raise RefusedError(Reason.CONFLICT, message, remedy)
@@ -39,6 +42,7 @@ def check_movable(state: MetaState, volume: Volume, pool: Pool) -> None:
 
 
 def _lasting(state: MetaState, volume: Volume, pool: Pool) -> Iterator[tuple[str, str]]:
+    there = replace(volume, pool_id=pool.pool_id)
     if volume.mirror:
         name = volume.mirror.name
         leave = command_text("curve mirror disable {} --volume {}", name, volume.name)
@@ -61,17 +65,17 @@ def _lasting(state: MetaState, volume: Volume, pool: Pool) -> Iterator[tuple[str
                 "Give that client a key without a pool. "
                 f"Or: {freeing(state.nodes, volume, attachment)}.",
             )
-    for node_id in _barred_nodes(state, volume, pool):
+    for node_id in _barred_nodes(state, there):
         yield (
             f"it is published to node {node_id}, which has no valid key for that pool",
             "Give that node a key without a pool, or stop what uses the volume there.",
         )
     for schedule in volume.schedules:
         owner = schedule.backup.owner if schedule.backup and not schedule.policy else None
-        if owner and (key := state.keys.get(owner.key)) and key.pool not in ("", pool.name):
+        if owner and (key := state.keys.get(owner.key)) and not reaches(state, key, there):
             yield (
                 f"its schedule '{schedule.name}' sends backups for the key '{key.name}', which is "
-                f"limited to pool '{key.pool}'",
+                f"limited to {key.scope}",
                 command_text(
                     "Remove that schedule, and add it again with your own key: curve snapshot "
                     "unschedule {} {}",
@@ -89,13 +93,13 @@ def _lasting(state: MetaState, volume: Volume, pool: Pool) -> Iterator[tuple[str
         )
 
 
-def _barred_nodes(state: MetaState, volume: Volume, pool: Pool) -> list[str]:
+def _barred_nodes(state: MetaState, volume: Volume) -> list[str]:
     """A node uses NFS and NVMe without an attachment of its own, so it would keep its access."""
     share = state.shares.get(volume.volume_id)
     node_ids = {each.node_id for each in volume.publications}
     node_ids.update(each.node_id for each in (share.clients if share else ()))
     keys = [key for key in state.keys.values() if key.role is Role.NODE and key.subject in node_ids]
-    admitted = {key.subject for key in keys if key.public_keys and key.pool in ("", pool.name)}
+    admitted = {key.subject for key in keys if key.public_keys and reaches(state, key, volume)}
     return sorted({key.subject for key in keys} - admitted)
 
 
@@ -104,9 +108,8 @@ def lost_policies(state: MetaState, volume: Volume, pool: Pool) -> list[Policy]:
     there = replace(volume, pool_id=pool.pool_id)
 
     def covers(policy: Policy, placed: Volume) -> bool:
-        named = state.repositories.get((policy.backup or Remote("")).repository)
-        is_taken = named is None or named.pool in ("", state.pools[placed.pool_id].name)
-        return is_taken and policies.selects(state, policy, placed)
+        limit = policy.backup and repositories.limit_for(state, policy.backup.repository, placed)
+        return not limit and policies.selects(state, policy, placed)
 
     running = [each for each in state.policies.values() if not policies.is_stopped(state, each)]
     gained = [each for each in running if covers(each, there) and not covers(each, volume)]

@@ -16,7 +16,7 @@ from curve_py.parsing.durations import format_duration
 from curve_py.rules.pool_settings import ACCEPT_RISK
 from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.policies import is_stopped
-from metaserver.domain.repositories import backup_key, resolved
+from metaserver.domain.repositories import backup_key, limit_for, resolved
 from metaserver.domain.state import MetaState
 from metaserver.features.policies.commands.coverage import covered
 from metaserver.features.pool_moves.obstacles import check_movable, lost_policies
@@ -176,10 +176,8 @@ class Comparison:
 
     def _limit_of(self, schedule: Schedule) -> str:
         """A sentence if the schedule's repository would not take the volume in the other pool."""
-        named = schedule.backup and self._state.repositories.get(schedule.backup.repository)
-        if not named or named.pool in ("", self._pool.name):
-            return ""
-        return f"Repository '{named.name}' takes only volumes of pool '{named.pool}'."
+        there = replace(self._volume, pool_id=self._pool.pool_id)
+        return limit_for(self._state, schedule.backup.repository, there) if schedule.backup else ""
 
     def _is_stopped(self, schedule: Schedule) -> bool:
         policy = self._state.policies.get(schedule.policy)

@@ -18,6 +18,7 @@ from metaserver.api.convert import check_reference, request_id_of
 from metaserver.api.rpc import PROVISIONERS, Calls, rpc, to
 from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.pool_moves import later_copies, move_of
+from metaserver.domain.projects import check_may_use
 from metaserver.domain.state import Changes
 from metaserver.features.pool_moves.commands import COPIED, MOVED, MoveVolume, ReportCopy
 from metaserver.features.pool_moves.duties import PoolMoves
@@ -45,6 +46,7 @@ class PoolMoveCalls(Calls):
         pool = self._state.pool_of_name(request.pool_name)
         known = self._state.transfers.moves.get(volume.volume_id)
         if pool and pool.pool_id != volume.pool_id:
+            check_may_use(self._state, volume.name, pool)
             _check_not_standby(volume, pool)
         risks, effects = self._judge(volume, pool, known, accept_risk=request.accept_risk)
         logged_risks = risks if self._state.log_version >= LOG_0_7 else ()

@@ -20,6 +20,7 @@ from metaserver.domain.projects import RECORD_KINDS, need_project, owned_names
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING
+from metaserver.features.projects.adoption import check_adoptable
 from metaserver.features.projects.records import PROJECTS_MAX, Project, ProjectSettings
 
 NAME_CHARACTERS_MAX = 63  # so that its volumes' names have room
@@ -72,6 +73,7 @@ def _new(state: MetaState, command: PutProject) -> Project:
     if len(state.projects) >= PROJECTS_MAX:
         message = f"A cluster has at most {PROJECTS_MAX} projects."
         raise RefusedError(Reason.FULL, message, "Delete one first.")
+    check_adoptable(state, name)
     if not command.adopt and (owned := _owned_text(state, name)):
         raise RefusedError(
             Reason.CONFLICT,

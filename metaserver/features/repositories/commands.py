@@ -6,20 +6,22 @@ another address.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from curve_py.base.command_text import command_text
+from curve_py.base.types import name_prefix
 from metaserver.domain import fates, schedules, transfers
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text, joined
 from metaserver.domain.limits import check_name
 from metaserver.domain.log_version import LOG_0_4, since
-from metaserver.domain.repositories import need_repository, pools_sent_by
+from metaserver.domain.projects import may_serve, project_of
+from metaserver.domain.repositories import canonical, need_repository, overlap, pools_sent_by
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
-from metaserver.domain.touches import NOTHING
+from metaserver.domain.touches import REPOSITORY
 from metaserver.features.backups.commands.owners import orders
 from metaserver.features.policies.records import Policy
 from metaserver.features.repositories.records import (
@@ -54,13 +56,14 @@ def _put(_: MetaState, command: PutRepository) -> Text:
     return Text(action, command.name, joined(command.url, key))
 
 
-@handles(PutRepository, NOTHING, fates.REPOSITORIES, _put)
+@handles(PutRepository, REPOSITORY, fates.REPOSITORIES, _put)
 def put_repository(state: MetaState, command: PutRepository) -> Done:
     known = _new(state, command) if command.create else need_repository(state, command.name)
     wanted = _with_key(known, command) if command.sets_key else known
     if command.url:
         wanted = replace(wanted, url=command.url, secrets=command.secrets)
     if wanted.url != known.url:
+        _check_apart_from_projects(state, wanted)
         _check_apart(state, wanted)
     managed_by = command.managed_by or known.managed_by
     if wanted == known and managed_by == known.managed_by:
@@ -87,6 +90,12 @@ def _new(state: MetaState, command: PutRepository) -> NamedRepository:
     if len(state.repositories) >= REPOSITORIES_MAX:
         message = f"A cluster has at most {REPOSITORIES_MAX} named repositories."
         raise RefusedError(Reason.FULL, message, "Delete one first.")
+    if command.pool and (project := project_of(state, command.name)):
+        refuse_invalid(
+            f"Repository '{command.name}' would belong to project '{project.name}', so it cannot "
+            "belong to a pool.",
+            "Leave --pool out, or choose another name.",
+        )
     if command.pool and not state.pool_of_name(command.pool):
         message = f"There is no pool '{command.pool}'."
         raise RefusedError(Reason.NOT_FOUND, message, "See: curve pool list")
@@ -104,10 +113,38 @@ def _with_key(known: NamedRepository, command: PutRepository) -> NamedRepository
     return replace(known, recipient=command.recipient, private_keys=private_keys)
 
 
+def _check_apart_from_projects(state: MetaState, wanted: NamedRepository) -> None:
+    """A project's key may get this refusal, so it does not say what the URL overlaps."""
+    if project_of(state, wanted.name):
+        is_shared = any(foreign_senders(state, wanted))
+    else:
+        owned = (each for each in state.repositories.values() if project_of(state, each.name))
+        is_shared = any(overlap(each.url, wanted.url) for each in owned)
+    if is_shared:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"{wanted.url} overlaps the backups of another owner, and a project's repository "
+            "holds only that project's.",
+            "Choose another prefix, which neither contains theirs nor is inside it.",
+        )
+
+
+def foreign_senders(state: MetaState, repository: NamedRepository) -> Iterator[str]:
+    """Describes what writes to the repository's place, but lacks the prefix of its name."""
+    project, url = name_prefix(repository.name), repository.url
+    for other in sorted(state.repositories):
+        if name_prefix(other) != project and overlap(state.repositories[other].url, url):
+            yield f"repository '{other}'"
+    for order in orders(
+        state, lambda to: to.repository == repository.name or overlap(canonical(to.url), url)
+    ):
+        if name_prefix(order.sender) != project:
+            yield f"the backups of '{order.sender or 'metadata'}'"
+
+
 def _check_apart(state: MetaState, wanted: NamedRepository) -> None:
-    """Endpoints do not count, because one server has many addresses."""
     others = {(each.url, each.pool) for each in state.repositories.values()}
-    for order in orders(state, lambda to: _overlap(to.url, wanted.url)) if wanted.pool else ():
+    for order in orders(state, lambda to: overlap(to.url, wanted.url)) if wanted.pool else ():
         if isinstance(order.record, Policy):
             pools = order.record.selector.pools or [order.record.key_pool]
             others |= {(order.remote.url, each) for each in pools}
@@ -117,18 +154,13 @@ def _check_apart(state: MetaState, wanted: NamedRepository) -> None:
             volume = state.volumes.get(order.volume_id)
             others.add((order.remote.url, state.pools[volume.pool_id].name if volume else ""))
     for url, pool in sorted(others):
-        if pool != wanted.pool and _overlap(url, wanted.url):
+        if pool != wanted.pool and overlap(url, wanted.url):
             raise RefusedError(
                 Reason.CONFLICT,
                 f"{wanted.url} overlaps {url}, so the keys of pool '{wanted.pool or pool}' could "
                 "read the backups of other pools.",
                 "Give each a prefix of its own, with neither inside the other.",
             )
-
-
-def _overlap(*urls: str) -> bool:
-    outer, inner = sorted(each.partition("?")[0].rstrip("/") + "/" for each in urls)
-    return inner.startswith(outer)
 
 
 def _forget_backups(state: MetaState, name: str, at_ms: int) -> None:
@@ -157,7 +189,7 @@ class DeleteRepository(Command[Done]):
 
 
 @handles(
-    DeleteRepository, NOTHING, fates.REPOSITORIES, lambda _, c: Text("repository.delete", c.name)
+    DeleteRepository, REPOSITORY, fates.REPOSITORIES, lambda _, c: Text("repository.delete", c.name)
 )
 def delete_repository(state: MetaState, command: DeleteRepository) -> Done:
     name = need_repository(state, command.name).name
@@ -175,12 +207,20 @@ def delete_repository(state: MetaState, command: DeleteRepository) -> Done:
 def users(state: MetaState, name: str) -> Iterator[str]:
     """Describes everything that would stop working without the name."""
     yield from _senders(state, name)
-    for snapshot_id in state.snapshots.find(By.CSI_BACKUP, name):
+    for snapshot_id in _csi_backups(state, name):
         yield f"the VolumeSnapshot of '{state.volumes[snapshot_id].name}'"
 
 
 def user_count(state: MetaState, name: str) -> int:
-    return sum(1 for _ in _senders(state, name)) + len(state.snapshots.find(By.CSI_BACKUP, name))
+    return sum(1 for _ in _senders(state, name)) + len(_csi_backups(state, name))
+
+
+def _csi_backups(state: MetaState, name: str) -> Sequence[int]:
+    """Any key can label a snapshot with the name of a project's repository."""
+    ids = state.snapshots.find(By.CSI_BACKUP, name)
+    if project_of(state, name) is None:
+        return ids
+    return [i for i in ids if may_serve(state, name, state.volumes[i].name)]
 
 
 def _senders(state: MetaState, name: str) -> Iterator[str]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 from typing import Any
 
+from curve_py.access.key import Role
 from curve_py.backup.keys import KEY_FILE_BYTES_MAX, Key, decrypt, parse_key
 from curve_py.backup.location import absolute_location
 from curve_py.base import clock
@@ -16,9 +17,14 @@ from curve_py.proto import repository_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
 from curve_py.proto.transfer_pb2 import TransferSecrets
 from metaserver.adapters.sealing import seal, unseal
+from metaserver.api.conditions import check_url
 from metaserver.api.convert import request_id_of, seconds_left
-from metaserver.api.rpc import CLUSTER_ADMINS, PROVISIONERS, VIEWERS, Calls, rpc, to
+from metaserver.api.rpc import PROVISIONERS, VIEWERS, Calls, rpc, to
+from metaserver.domain.key_scope import forbid
 from metaserver.domain.repositories import key_holder, may_use, need_repository
+from metaserver.domain.state import MetaState
+from metaserver.domain.touches import REPOSITORY
+from metaserver.features.access.records import KeyRecord
 from metaserver.features.repositories import commands
 from metaserver.features.repositories.records import NamedRepository, PrivateKey
 from metaserver.features.repositories.signing import Signer, permitted_objects
@@ -27,6 +33,14 @@ from metaserver.service.acting_key import acting_key, own_pool
 
 _USERS_MAX = 20
 _WRAPPED_BYTES_MAX = 2048
+
+
+def of_project(_: MetaState, key: KeyRecord, request: Any) -> None:
+    if not key.project:
+        forbid(key, "change a named repository")
+    if isinstance(request, pb.PutRepositoryRequest) and request.url:
+        secrets = request.secrets
+        check_url(key, request.url, bool(secrets.access_key_id and secrets.secret_access_key))
 
 
 @dataclass
@@ -44,14 +58,14 @@ class RepositoryCalls(Calls):
         found = (table[name] for name in sorted(table) if may_use(acting_key.get(), table[name]))
         return pb.RepositoryList(repositories=map(_message, found))
 
-    @rpc(VIEWERS)
+    @rpc(VIEWERS, REPOSITORY)
     async def GetRepository(self, request: pb.RepositoryRequest, _: Any) -> pb.NamedRepository:
         if request.url:
             holder = key_holder(await self._replicator.read_barrier(), request.url)
             is_shown = holder and may_use(acting_key.get(), holder)
             return _message(holder) if holder and is_shown else pb.NamedRepository()
         message = _message(await self._named(request.name))
-        if request.with_users and not own_pool():
+        if request.with_users and not own_pool():  # a project may see its repository's users
             message.user_count = commands.user_count(self._state, request.name)
             message.users.extend(islice(commands.users(self._state, request.name), _USERS_MAX))
             for task in self._state.transfers.open.values():
@@ -61,7 +75,7 @@ class RepositoryCalls(Calls):
                     message.needed_mirrors.append(task.name)
         return message
 
-    @rpc(CLUSTER_ADMINS)
+    @rpc(to(Role.ADMIN, when=of_project), REPOSITORY)
     async def PutRepository(self, request: pb.PutRepositoryRequest, _: Any) -> pb.NamedRepository:
         request_id, name = request_id_of(request.header), request.name
         if max(map(len, (name, request.pool, request.managed_by))) > NAME_CHARACTERS_MAX:
@@ -99,7 +113,7 @@ class RepositoryCalls(Calls):
                 return before
         return seal(self._credential, secrets)
 
-    @rpc(CLUSTER_ADMINS)
+    @rpc(to(Role.ADMIN, when=of_project), REPOSITORY)
     async def DeleteRepository(self, request: pb.RepositoryRequest, _: Any) -> Empty:
         request_id = request_id_of(request.header)
         await self._meta.change(commands.DeleteRepository(request_id, request.name))

@@ -33,7 +33,7 @@ from metaserver.features.transfers.convert import (
 )
 from metaserver.features.transfers.records import Transfer, TransferChanged
 from metaserver.features.transfers.workers import Miss, Worker, Workers
-from metaserver.service.acting_key import acting_key, own_pool
+from metaserver.service.acting_key import acting_key, is_limited
 from metaserver.service.metaserver import error_of
 
 _MISSES_MAX = 1024
@@ -66,7 +66,7 @@ class TransferCalls(Calls):
         found, following = await transfer_page(
             state, self._workers, request.page, request.volume_id
         )
-        schedule = None if own_pool() else metadata_schedule_message(state)
+        schedule = None if is_limited() else metadata_schedule_message(state)
         return pb.TransferList(transfers=found, metadata_schedule=schedule, next_after_id=following)
 
     @rpc(to(*PROVISIONERS, when=task_of_volume), TASK)

@@ -13,6 +13,7 @@ from metaserver.domain import fates, mirrors, quotas, schedules
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import TIME_WAS_OVER, Text, volume_name
 from metaserver.domain.log_version import LOG_0_2, LOG_0_7, since
+from metaserver.domain.projects import changes_owner
 from metaserver.domain.reach import remove_volume
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.snapshot_index import By
@@ -61,7 +62,8 @@ def restore_volume(state: MetaState, command: RestoreVolume) -> Volume:
     volume = replace(volume, trashed=None, schedules=delayed, version=state.next_version())
     if state.log_version >= LOG_0_7:
         volume = replace(volume, trash_name=volume.name)
-    volume = mirrors.note_restored(state, volume)
+    if not changes_owner(state, volume.name, name):
+        volume = mirrors.note_restored(state, volume)
     if name == volume.name:
         state.put_volume(volume)
         return volume

@@ -91,7 +91,7 @@ class OriginKind(StrEnum):
 @since(LOG_0_7)
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """What a volume was created from. It never changes, and no snapshot or clone inherits it.
+    """What a volume was created from. No snapshot, clone or later owner inherits it.
 
     Each text has at most URL_CHARACTERS_MAX characters, and none has a credential.
     """

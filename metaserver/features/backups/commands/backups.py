@@ -14,7 +14,7 @@ from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, schedule_text
 from metaserver.domain.limits import check_remote
 from metaserver.domain.log_version import LOG_0_2, since
-from metaserver.domain.repositories import check_pools
+from metaserver.domain.repositories import check_pools, check_senders
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING, SNAPSHOT
@@ -85,6 +85,8 @@ def schedule_metadata(state: MetaState, command: ScheduleMetadata) -> Done:
     if command.schedule is not None:
         if (backup := command.schedule.backup) and backup.repository:
             check_pools(state.repositories[backup.repository], [""])
+        if backup:
+            check_senders(state, backup, [""])
         (wanted,) = schedules.merged([known] if known else [], [command.schedule], command.at_ms)
     if wanted == known:
         return Done(changed=False)

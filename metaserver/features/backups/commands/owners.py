@@ -43,6 +43,11 @@ class BackupOrder:
     volume_name: str  # or that of the mirror
     since_ms: int
 
+    @property
+    def sender(self) -> str:
+        """The name that says whose data it sends. No project owns that of the metadata."""
+        return self.volume_name if isinstance(self.record, Schedule) else self.record.name
+
 
 def orders(state: MetaState, wanted: Callable[[Remote | Target], bool]) -> Iterator[BackupOrder]:
     """Also those of standbys and of volumes in the trash, whose schedules come back with them.
@@ -79,7 +84,7 @@ def orphans(state: MetaState, among: Iterable[KeyRecord]) -> Iterator[tuple[Back
         assert order.remote.owner is not None
         yield order, order.remote.owner.key
     revoked = (k for k in among if k.revoked_at_ms and k.role in (Role.ADMIN, Role.PROVISIONER))
-    latest = {(k.role, k.pool): k for k in sorted(revoked, key=lambda k: k.revoked_at_ms)}
+    latest = {(k.role, k.scope): k for k in sorted(revoked, key=lambda k: k.revoked_at_ms)}
     for order in orders(state, lambda to: to.owner is None) if latest else ():
         if suspect := next((k for k in latest.values() if _could_give(state, k, order)), None):
             yield order, suspect.name

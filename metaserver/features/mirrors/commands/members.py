@@ -78,13 +78,15 @@ def dismiss(state: MetaState, volume: Volume) -> None:
     free(state, volume, stays=False)
 
 
-def stem(name: str, word: str) -> str:
-    return f"{name[: mirrors.STEM_CHARACTERS_MAX]}.{word}-"
+def stem(state: MetaState, name: str, word: str) -> str:
+    """A dot would give the volume "shop" to the project of that name."""
+    separator = "-" if name in state.projects else "."
+    return f"{name[: mirrors.STEM_CHARACTERS_MAX]}{separator}{word}-"
 
 
 def spare_name(state: MetaState, name: str, word: str, reserved: Collection[str] = ()) -> str:
     """Like "db.former-1"."""
-    names = (f"{stem(name, word)}{number}" for number in count(1))
+    names = (f"{stem(state, name, word)}{number}" for number in count(1))
     return next(each for each in names if each not in reserved and not state.find_volume(each, 0))
 
 

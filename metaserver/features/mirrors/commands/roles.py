@@ -20,6 +20,7 @@ from metaserver.domain.limits import check_name, check_remote
 from metaserver.domain.log_version import LOG_0_3, LOG_0_4, LOG_0_5, since
 from metaserver.domain.mirror_settings import place_of
 from metaserver.domain.mirrors import need_mirror
+from metaserver.domain.projects import check_may_use
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
@@ -110,6 +111,7 @@ def create_mirror(state: MetaState, command: CreateMirror) -> Done:
     if (pool := pool or state.pool_of_name(pool_name)) is None:
         message = f"There is no pool '{pool_name}'."
         raise RefusedError(Reason.NOT_FOUND, message, "See: curve pool list")
+    check_may_use(state, command.name, pool)
     mirror = known or _new_mirror(state, command, schedule)
     task = state.transfers.open[mirror.transfer_id]
     if task.remote != command.remote or not task.is_active:
@@ -160,6 +162,7 @@ def _joining(state: MetaState, command: CreateMirror) -> list[Volume]:
     named = (state.need_plain_volume(v.name, v.volume_id, "mirrored") for v in command.volumes)
     joining: dict[int, Volume] = {}
     for volume in named:
+        mirrors.check_admits(state, command.name, volume.name)
         if move := state.transfers.moves.get(volume.volume_id):
             number = move.transfer_id
             raise RefusedError(

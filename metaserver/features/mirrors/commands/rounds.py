@@ -19,6 +19,7 @@ from metaserver.domain.limits import check_labels, check_size
 from metaserver.domain.log_version import LOG_0_3, LOG_0_4, LOG_0_5, since
 from metaserver.domain.mirror_settings import place_of
 from metaserver.domain.mirrors import need_token
+from metaserver.domain.projects import check_may_use
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import MIRROR, NEW_VOLUME_INSIDE
@@ -114,6 +115,7 @@ def _begin_applying(state: MetaState, mirror: Mirror, command: BeginRound) -> Mi
         refuse(mirror, "has rounds that the primary lacks")
     if not len(wanted.parts) == len(keys) <= MIRROR_VOLUMES_MAX:
         refuse_invalid(f"A round has at most {MIRROR_VOLUMES_MAX} volumes, all different.")
+    _check_owners(state, mirror, wanted)
     every = replace(mirror.schedule, every_seconds=command.every_seconds)
     (schedule,) = schedules.merged([mirror.schedule], [every], command.at_ms)
     if kept and before:
@@ -131,6 +133,16 @@ def _begin_applying(state: MetaState, mirror: Mirror, command: BeginRound) -> Mi
         cursor=mirror.cursor if is_resumed else "",
         is_handed_over=False,
     )
+
+
+def _check_owners(state: MetaState, mirror: Mirror, arriving: Round) -> None:
+    """The other cluster chooses the names, and settling gives them without a further check."""
+    present = mirrors.members(state, mirror.name) if state.projects else {}
+    for part in arriving.parts if state.projects else ():
+        mirrors.check_admits(state, mirror.name, part.name)
+        member = present.get(part.key)
+        if pool := state.pools[member.pool_id] if member else state.pool_of_name(mirror.pool_name):
+            check_may_use(state, part.name, pool)
 
 
 @since(LOG_0_3)
@@ -151,6 +163,7 @@ class PrepareStandby(Command[Done]):
 def prepare_standby(state: MetaState, command: PrepareStandby) -> Done:
     mirror, _ = need_round(state, command.name, command.token, sending=False)
     wanted = replace(command.volume, pool_name=mirror.pool_name)
+    mirrors.check_admits(state, mirror.name, wanted.name)
     if wanted.sector_bytes not in (SMALL_SECTOR_BYTES, SECTOR_BYTES):
         refuse_invalid(f"A volume cannot have sectors of {wanted.sector_bytes} bytes.")
     if volume := mirrors.members(state, mirror.name).get(command.key):

@@ -53,7 +53,9 @@ def _moves(state: MetaState, mirror: Mirror) -> Iterator[tuple[int, str, bool]]:
         if owners[name] == key and (holder is None or holder.volume_id in movable):
             if volume.name != name:
                 yield volume.volume_id, name, True
-        elif volume.name in owners or not volume.name.startswith(members.stem(name, "standby")):
+        elif volume.name in owners or not volume.name.startswith(
+            members.stem(state, name, "standby")
+        ):
             yield volume.volume_id, name, False
 
 

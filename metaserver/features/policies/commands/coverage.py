@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from metaserver.domain import fates, policies, schedules, transfers
+from metaserver.domain import fates, policies, repositories, schedules, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.log_version import LOG_0_4, since
 from metaserver.domain.results import Done
@@ -43,9 +43,8 @@ def covered(state: MetaState, volume: Volume, at_ms: int) -> Volume:
 
 def obstacle(state: MetaState, policy: Policy, volume: Volume, others: Sequence[Schedule]) -> str:
     """Why the volume cannot have the policy's schedule beside the others; empty if it can."""
-    named = state.repositories.get(policy.backup.repository) if policy.backup else None
-    if named and named.pool not in ("", state.pools[volume.pool_id].name):
-        return f"Repository '{named.name}' takes only volumes of pool '{named.pool}'."
+    if policy.backup and (limit := repositories.limit_for(state, policy.backup.repository, volume)):
+        return limit
     return schedules.excess([*others, Schedule("", 0, policy.keep)]) or ""
 
 

@@ -11,6 +11,7 @@ from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, backups_text, joined
 from metaserver.domain.key_scope import is_revoked
 from metaserver.domain.log_version import LOG_0_4, LOG_0_5, since
+from metaserver.domain.projects import project_of
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import POLICY, Touches
@@ -32,6 +33,9 @@ def check_policy(state: MetaState, policy: Policy) -> None:
     schedule = Schedule(policy.name, policy.every_seconds, policy.keep, backup=policy.backup)
     schedules.check(schedule, "policy")
     refuse_invalid(schedules.excess([schedule]), "Keep fewer snapshots, and more backups.")
+    if policy.key_pool and project_of(state, policy.name):
+        message = f"The name '{policy.name}' belongs to a project, and the key to a pool."
+        refuse_invalid(message, "Choose a name without a dot.")
     if policy.name not in state.policies and len(state.policies) >= POLICIES_MAX:
         refuse_invalid(f"A cluster has at most {POLICIES_MAX} policies.", "Delete one first.")
 

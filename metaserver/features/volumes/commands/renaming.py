@@ -10,11 +10,12 @@ from dataclasses import dataclass, replace
 from typing import NoReturn
 
 from curve_py.base.command_text import command_text
-from metaserver.domain import fates, mirrors
+from metaserver.domain import fates, mirrors, owner_changes
 from metaserver.domain.command import Command, handles
 from metaserver.domain.fencing import without_attachments
 from metaserver.domain.limits import check_name
 from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.projects import changes_owner
 from metaserver.domain.results import Reason, RefusedError, refuse_invalid
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
@@ -61,6 +62,7 @@ def rename_volume(state: MetaState, command: RenameVolume) -> Volume:
 def check_new_name(state: MetaState, volume: Volume, name: str) -> None:
     """Raises RefusedError or PostponedError unless the volume can take this other name now."""
     refuse_invalid(check_name(name, "volume"))
+    owner_changes.check_transfer(state, volume, name)
     for volume_id, new_name in _new_names(state, volume, name).items():
         record = state.volumes[volume_id]
         if state.find_volume(new_name, 0) not in (None, record):
@@ -76,14 +78,18 @@ def check_new_name(state: MetaState, volume: Volume, name: str) -> None:
 def put_renamed(state: MetaState, volume: Volume, name: str) -> Volume:
     """Stores the volume under this name, and updates its snapshots and the clones of both."""
     names = _new_names(state, volume, name)
-    state.put_volume(replace(volume, name=name))
+    is_transfer = changes_owner(state, volume.name, name)
+    state.put_volume(replace(owner_changes.hand_over(state, volume, name), name=name))
     if task := state.transfers.flattenings.get(volume.volume_id):
         state.put_transfer(replace(task, name=name))
     for volume_id, new_name in names.items():
         record = state.volumes[volume_id]
         state.put_volume(replace(record, name=new_name, version=state.next_version()))
         for clone_id in list(state.snapshots.find(By.SOURCE, volume_id)):
-            state.put_volume(replace(state.volumes[clone_id], source_name=new_name))
+            clone = state.volumes[clone_id]
+            # The clones of the earlier owner do not learn the new owner's names.
+            if not (is_transfer and changes_owner(state, clone.name, name)):
+                state.put_volume(replace(clone, source_name=new_name))
     return state.volumes[volume.volume_id]
 
 
