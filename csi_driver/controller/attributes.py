@@ -10,13 +10,30 @@ from collections.abc import Mapping
 
 from csi_driver.controller.pool_moves import ensure_in_pool
 from csi_driver.controller.snapshots.records import find_volume
-from csi_driver.failures import not_found
+from csi_driver.failures import invalid, not_found
+from csi_driver.pools import Pools
 from csi_driver.request.handle import parse_handle, parse_share_handle
 from csi_driver.request.parameters import Attributes, parse_mutable_parameters
 from curve_py.client.core.calls import run_async
 from curve_py.client.volumes.operations import set_volume_qos
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.projects import ProjectInfo
+from curve_py.records.qos import EXCESS_REMEDY, complaint_about_excess
+from curve_py.records.volumes import qos_limits
 from curve_py.service.meta_client import AsyncMetaClient
+
+
+async def check_new_limits(
+    client: AsyncMetaClient, limits: Mapping[str, int], project: ProjectInfo | None, pool_name: str
+) -> None:
+    """Runs before the volume is created, because Kubernetes deletes none whose creation failed."""
+    if any(limits.values()):
+        pool = await Pools(client).record(pool_name)
+        maximums = {f"pool '{pool.name}'": qos_limits(pool.settings.max_qos)}
+        if project:
+            maximums[f"project '{project.name}'"] = project.max_qos
+        if complaint := complaint_about_excess(limits, maximums):
+            raise invalid(f"{complaint} {EXCESS_REMEDY}")
 
 
 async def limit_new_volume(client: AsyncMetaClient, csi_id: str, limits: Mapping[str, int]) -> None:

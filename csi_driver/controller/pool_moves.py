@@ -12,9 +12,10 @@ from __future__ import annotations
 
 import contextlib
 
+from csi_driver.controller.projects import need_project, pool_for
 from csi_driver.failures import CsiError, failed_precondition
-from csi_driver.pools import DEFAULT_POOL, Pools
-from csi_driver.request.volume_request import pool_of_zones
+from csi_driver.pools import Pools
+from csi_driver.request.volume_request import class_project_of, pool_of_zones
 from curve_py.client.core.calls import run_async
 from curve_py.client.transfers import operations as transfers
 from curve_py.errors import ConflictError, NoSpaceError, NotFoundError
@@ -33,7 +34,7 @@ async def ensure_in_pool(
 ) -> None:
     """Returns only if the volume is in the pool and stays there. Raises CsiError and CurveError."""
     if pool not in (volume.pool_name, volume.moving_to):
-        await _check_destination(Pools(client), volume, pool)
+        await _check_destination(client, volume, pool)
     elif not volume.move_id:
         return
     task = None
@@ -54,13 +55,15 @@ async def ensure_in_pool(
         )
 
 
-async def _check_destination(pools: Pools, volume: pb.Volume, name: str) -> None:
+async def _check_destination(client: AsyncMetaClient, volume: pb.Volume, name: str) -> None:
     """The node affinity of a PersistentVolume keeps the zones that it got at its creation."""
+    pools = Pools(client)
     pool, first = await pools.find(name), pool_of_zones(volume)
     if first is None:
         return
     try:
-        zones = (await pools.find(first or DEFAULT_POOL)).zones
+        first = first or pool_for(await need_project(client, class_project_of(volume)), "")
+        zones = (await pools.find(first)).zones
     except CsiError:  # that pool is deleted
         zones = (await pools.find(volume.pool_name)).zones
     if lacking := sorted(zones - pool.zones):

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from csi_driver import first_mount
-from csi_driver.controller import attributes
+from csi_driver.controller import attributes, projects
 from csi_driver.controller.backups import loads, remote
 from csi_driver.controller.expansion import expand_volume
 from csi_driver.controller.listing import describe_volume, list_volumes
@@ -48,10 +48,11 @@ from csi_driver.request.parameters import (
     parse_transport,
 )
 from csi_driver.request.publish_context import CONTEXT_FILE_SYSTEM, CONTEXT_MODE, CONTEXT_READ_ONLY
-from csi_driver.request.volume_request import VolumeRequest, context_of, parse_request, volume_name
+from csi_driver.request.volume_request import VolumeRequest, context_of, parse_request
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.errors import ExistsError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.projects import ProjectInfo
 from curve_py.records.volumes import MODE_TO_PROTO
 from curve_py.service.meta_client import AsyncMetaClient
 
@@ -95,8 +96,9 @@ class Controller(SnapshotController):
         self, request: csi.CreateVolumeRequest, _: Any
     ) -> csi.CreateVolumeResponse:
         wanted = parse_request(request, self._topology_key, self._server_claims)
-        name = volume_name(wanted.name)
+        name = wanted.own_name
         async with self._in_flight.holding(f"volume {wanted.name}"):
+            await self._check_new(name, wanted.parameters)
             topology = await self._topology(name, wanted)
             backup, image = wanted.parameters.schedules.backup, wanted.parameters.image
             if backup and not await self._volume_named(name):
@@ -123,6 +125,18 @@ class Controller(SnapshotController):
         answer.accessible_topology.extend(topology)
         return csi.CreateVolumeResponse(volume=answer)
 
+    async def _check_new(self, name: str, parameters: Parameters) -> None:
+        """A repeated call is not judged again, because its project may have changed since."""
+        if not (parameters.project or parameters.limits):
+            return
+        if await self._volume_named(parameters.directory.share if parameters.directory else name):
+            if parameters.directory:  # the share may be older than a project of its prefix
+                await projects.need_project(self._client, parameters.project)
+            return
+        project = await projects.need_project(self._client, parameters.project)
+        pool_name = projects.pool_for(project, parameters.pool)
+        await attributes.check_new_limits(self._client, parameters.limits, project, pool_name)
+
     async def _clone(self, name: str, request: csi.CreateVolumeRequest) -> VolumeRequest:
         """Creates the copy unless its name is in use. A repeated call needs no source, which may
         be deleted by then. Returns what the request means for this kind of source.
@@ -132,6 +146,7 @@ class Controller(SnapshotController):
             return request_like(existing)
         backup = parse_backup_handle(request.volume_content_source.snapshot.snapshot_id)
         backup = await remote.bound(self._client, backup) if backup else None
+        project = parse_parameters(request.parameters, request.secrets).project
         if backup is None:
             content = request.volume_content_source
             source, is_encrypted = await clones.need_source(self._client, content)
@@ -139,12 +154,14 @@ class Controller(SnapshotController):
             source = await clones.view_of(self._client, snapshot)
             is_encrypted = await sources.of_snapshot(self._client, snapshot)
         else:
+            await projects.check_may_copy(self._client, backup.name, project)
             load = await loads.of_backup(backup, request.secrets, self._backup_key_file)
             wanted = request_like(loads.view_of(load, backup.name))
             is_encrypted = await loads.is_encrypted(backup, request.secrets)
             sources.check_copy(wanted, backup.name, is_encrypted)
             await loads.create(self._client, name, wanted, load)
             return wanted
+        await projects.check_may_copy(self._client, source.name, project)
         wanted = request_like(source)
         sources.check_copy(wanted, source.name, is_encrypted)
         await clones.create_clone(self._client, name, wanted, source)
@@ -327,18 +344,23 @@ class Controller(SnapshotController):
             if request.volume_capabilities:
                 return response  # nothing of that kind can be made
         parameters = parse_parameters(request.parameters)
-        pool = await self._pool_of(parameters)
+        project = await projects.need_project(self._client, parameters.project)
+        pool = await self._pool_of(parameters, project)
         zone = request.accessible_topology.segments.get(self._topology_key)
         if zone and parameters.pool_zones_only and zone not in pool.zones:
             return response
         response.available_capacity = pool.free_bytes
-        # A directory of a share is no volume, so the pool's limits do not count it.
-        if pool.provisionable_bytes is not None and not request.parameters.get("share"):
-            response.available_capacity = min(pool.free_bytes, pool.provisionable_bytes)
-            response.maximum_volume_size.value = min(
-                BYTES_MAX, pool.provisionable_bytes // MIB * MIB
-            )
+        if project and (writable_bytes := projects.writable_bytes(project)) is not None:
+            response.available_capacity = min(pool.free_bytes, writable_bytes)
         largest = response.maximum_volume_size
+        for room in (
+            pool.provisionable_bytes,
+            projects.provisionable_bytes(project) if project else None,
+        ):
+            # A directory of a share is no volume, so these quotas do not count it.
+            if room is not None and not parameters.directory:
+                response.available_capacity = min(response.available_capacity, room)
+                largest.value = min(largest.value, room // MIB * MIB)
         largest.value = max(0, largest.value - parameters.header_bytes)
         if is_share:
             await self._shares.limit_capacity(response, parameters)
@@ -389,18 +411,23 @@ class Controller(SnapshotController):
         """Where the volume can be used; empty: everywhere. Raises CsiError."""
         if not wanted.parameters.pool_zones_only:
             return []
-        pool = await self._pool_of(wanted.parameters, name)
+        project = await projects.need_project(self._client, wanted.parameters.project)
+        pool = await self._pool_of(wanted.parameters, project, name)
         if wanted.zones and not pool.zones.intersection(wanted.zones):
             raise exhausted(  # Kubernetes looks for another node then
                 f"Pool '{pool.name}' has no chunkservers in {', '.join(wanted.zones)}.",
             )
         return [csi.Topology(segments={self._topology_key: zone}) for zone in sorted(pool.zones)]
 
-    async def _pool_of(self, parameters: Parameters, name: str = "") -> PoolView:
+    async def _pool_of(
+        self, parameters: Parameters, project: ProjectInfo | None, name: str = ""
+    ) -> PoolView:
         """Where the volume with this name, or the class's share, is or would be created."""
         name = parameters.directory.share if parameters.directory else name
         existing = await self._volume_named(name) if name else None
-        return await self._pools.find(existing.pool_name if existing else parameters.pool)
+        return await self._pools.find(
+            existing.pool_name if existing else projects.pool_for(project, parameters.pool)
+        )
 
     async def _volume_named(self, name: str) -> pb.Volume | None:
         try:

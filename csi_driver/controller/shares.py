@@ -55,7 +55,7 @@ class ShareController:
         """A whole share is not waited for: its server formats it while the Pod is scheduled."""
         if wanted.parameters.directory is not None:
             return await self._create_directory(wanted, wanted.parameters.directory)
-        name = volume_name(wanted.name)
+        name = wanted.own_name
         share = await self._share_named(name)
         if share is None:
             check_is_to_be_empty(wanted)

@@ -27,7 +27,7 @@ from csi_driver.request.handle import Transport
 from csi_driver.request.mirror_parameters import MIRROR_MEANINGS, MirrorClass, parse_mirror_class
 from csi_driver.request.mkfs_options import split_mkfs_options
 from csi_driver.request.schedule_parameters import Schedules, parse_schedules
-from curve_py.base.types import NAME_CHARACTERS_MAX, VOLUME_BYTES_MAX
+from curve_py.base.types import NAME_CHARACTERS_MAX, VOLUME_BYTES_MAX, name_prefix
 from curve_py.errors import CurveError
 from curve_py.linux.luks.header import HEADER_BYTES
 from curve_py.linux.read_ahead import parse_read_ahead
@@ -103,6 +103,7 @@ class Attributes:
 class Parameters:
     """The checked parameters of a CreateVolume request."""
 
+    project: str = ""
     class_pool: str = ""  # of the StorageClass
     attributes_pool: str = ""  # of the VolumeAttributesClass
     stripe_unit_bytes: int = 0
@@ -158,6 +159,7 @@ class Parameters:
     def normal(self) -> dict[str, str]:
         """The same for requests that mean the same."""
         return {
+            **({"project": self.project} if self.project else {}),
             "pool": self.class_pool,
             **({ATTRIBUTES_POOL: self.attributes_pool} if self.attributes_pool else {}),
             "stripeUnit": str(self.stripe_unit_bytes),
@@ -188,8 +190,9 @@ MEANINGS = {
     "fsType": "`ext4` (default) or `xfs`, in any letter case. `csi.storage.k8s.io/fstype` has the "
     "same effect.",
     "mkfsOptions": "Further options for mkfs, such as `-i 4096 -L data`.",
-    "pool": "The pool of the volume. Default: `default`. A VolumeAttributesClass can "
-    "[change it](#changing-the-pool).",
+    "project": "The [project](#projects) that owns the volume. Default: none.",
+    "pool": "The pool of the volume. Default: the project's first, or `default`. A "
+    "VolumeAttributesClass can [change it](#changing-the-pool).",
     "stripeUnit": "Consecutive bytes on one copyset. Default: `16MiB`.",
     "stripeCount": "Number of copysets, and so of leaders, that share each 16 GiB. Raise it for a "
     "volume that needs more IOPS than one leader can serve. Default: `1`.",
@@ -269,7 +272,11 @@ def parse_parameters(
     accessible = ours.get("accessibleFrom", "anywhere")
     if accessible not in ("anywhere", "pool-zones"):
         raise invalid("accessibleFrom is 'anywhere' or 'pool-zones'.")
+    project = ours.get("project", "")
+    if project and not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_-]{0,62}", project):
+        raise invalid(f"project is the name of one in `curve project list`, not {project!r:.80}.")
     return Parameters(
+        project=project,
         class_pool=ours.get("pool", ""),
         stripe_unit_bytes=_size("stripeUnit", ours["stripeUnit"]) if "stripeUnit" in ours else 0,
         stripe_count=_number("stripeCount", ours.get("stripeCount", "0"), 0, 1024),
@@ -280,7 +287,7 @@ def parse_parameters(
         read_ahead_bytes=wanted_read_ahead(ours),
         file_system=parse_file_system(file_systems.pop()) if file_systems else "",
         mkfs_options=split_mkfs_options(ours.get("mkfsOptions", "")),
-        directory=_directory_class(ours),
+        directory=_directory_class(ours, project),
         transport=parse_transport(ours),
         encrypted=parse_encrypted(ours),
         schedules=parse_schedules(ours, parse_backup_class(ours, secrets or {})),
@@ -348,7 +355,7 @@ def parse_encrypted(given: Mapping[str, str]) -> bool:
     return _choice("encrypted", given, "false", "true") == "true"
 
 
-def _directory_class(given: Mapping[str, str]) -> DirectoryClass | None:
+def _directory_class(given: Mapping[str, str], project: str) -> DirectoryClass | None:
     if "share" not in given:
         for key in sorted(given.keys() & {"shareSize", "onDelete", "enforceSize"}):
             raise invalid(
@@ -357,6 +364,8 @@ def _directory_class(given: Mapping[str, str]) -> DirectoryClass | None:
             )
         return None
     name = given["share"]
+    if project and name and name_prefix(name) != project:
+        name = f"{project}.{name}"
     if len(name) > NAME_CHARACTERS_MAX or not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]*", name):
         raise invalid(
             f"share is a name of at most {NAME_CHARACTERS_MAX} letters, digits, '.', '_' and '-', "

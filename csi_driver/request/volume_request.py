@@ -62,6 +62,12 @@ class VolumeRequest:
     def file_system(self) -> str:
         return next((a.file_system for a in self.accesses if a.file_system), "")
 
+    @property
+    def own_name(self) -> str:
+        """The name of its volume in the cluster. A project owns the names with its prefix."""
+        prefix = f"{self.parameters.project}." if self.parameters.project else ""
+        return prefix + volume_name(self.name, NAME_CHARACTERS_MAX - len(prefix))
+
     def normal(self) -> str:
         """What is kept with the volume: the same text for requests that mean the same."""
         return _label_text(
@@ -266,6 +272,14 @@ def pool_of_zones(volume: pb.Volume) -> str | None:
         return pool if kept["accessibleFrom"] == "pool-zones" else None
     except (KeyError, ValueError):
         return None  # made by somebody else
+
+
+def class_project_of(volume: pb.Volume) -> str:
+    """The project that the volume's StorageClass has named, if any."""
+    try:
+        return str(json.loads(volume.labels.get(LABEL_REQUEST, ""))["parameters"]["project"])
+    except (KeyError, ValueError):
+        return ""
 
 
 def content_source_of(volume: pb.Volume | share_pb2.Share) -> csi.VolumeContentSource | None:

@@ -1336,7 +1336,7 @@ class Publication(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., single_node: _Optional[bool] = ..., published_at_ms: _Optional[int] = ..., host_nqn: _Optional[str] = ...) -> None: ...
 
 class Volume(_message.Message):
-    __slots__ = ("id", "name", "pool_id", "pool_name", "size_bytes", "stripe_unit_bytes", "stripe_count", "placement_id", "created_at_ms", "version", "attachments", "uuid", "labels", "content", "publications", "region_chunks", "is_share", "is_exported", "is_snapshot", "source_name", "source_id", "flattening", "snapshot_count", "schedules", "load_id", "qos", "copyset_count", "sector_bytes", "mirror", "is_standby", "was_loaded", "move_id", "moving_to", "move_effects", "flatten_id", "lost_at_ms", "policy_schedules", "origin", "trash_name")
+    __slots__ = ("id", "name", "pool_id", "pool_name", "size_bytes", "stripe_unit_bytes", "stripe_count", "placement_id", "created_at_ms", "version", "attachments", "uuid", "labels", "content", "publications", "region_chunks", "is_share", "is_exported", "is_snapshot", "source_name", "source_id", "flattening", "snapshot_count", "schedules", "load_id", "qos", "effective_qos", "copyset_count", "sector_bytes", "mirror", "is_standby", "was_loaded", "move_id", "moving_to", "move_effects", "flatten_id", "lost_at_ms", "policy_schedules", "origin", "trash_name")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1370,6 +1370,7 @@ class Volume(_message.Message):
     SCHEDULES_FIELD_NUMBER: _ClassVar[int]
     LOAD_ID_FIELD_NUMBER: _ClassVar[int]
     QOS_FIELD_NUMBER: _ClassVar[int]
+    EFFECTIVE_QOS_FIELD_NUMBER: _ClassVar[int]
     COPYSET_COUNT_FIELD_NUMBER: _ClassVar[int]
     SECTOR_BYTES_FIELD_NUMBER: _ClassVar[int]
     MIRROR_FIELD_NUMBER: _ClassVar[int]
@@ -1409,6 +1410,7 @@ class Volume(_message.Message):
     schedules: _containers.RepeatedCompositeFieldContainer[_snapshot_pb2.SnapshotSchedule]
     load_id: int
     qos: _qos_pb2.QosLimits
+    effective_qos: _qos_pb2.QosLimits
     copyset_count: int
     sector_bytes: int
     mirror: str
@@ -1422,7 +1424,7 @@ class Volume(_message.Message):
     policy_schedules: _containers.RepeatedCompositeFieldContainer[_snapshot_pb2.SnapshotSchedule]
     origin: VolumeOrigin
     trash_name: str
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., pool_id: _Optional[int] = ..., pool_name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., placement_id: _Optional[int] = ..., created_at_ms: _Optional[int] = ..., version: _Optional[int] = ..., attachments: _Optional[_Iterable[_Union[Attachment, _Mapping]]] = ..., uuid: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., content: _Optional[_Union[VolumeContent, str]] = ..., publications: _Optional[_Iterable[_Union[Publication, _Mapping]]] = ..., region_chunks: _Optional[int] = ..., is_share: _Optional[bool] = ..., is_exported: _Optional[bool] = ..., is_snapshot: _Optional[bool] = ..., source_name: _Optional[str] = ..., source_id: _Optional[int] = ..., flattening: _Optional[bool] = ..., snapshot_count: _Optional[int] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., load_id: _Optional[int] = ..., qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ..., copyset_count: _Optional[int] = ..., sector_bytes: _Optional[int] = ..., mirror: _Optional[str] = ..., is_standby: _Optional[bool] = ..., was_loaded: _Optional[bool] = ..., move_id: _Optional[int] = ..., moving_to: _Optional[str] = ..., move_effects: _Optional[_Iterable[str]] = ..., flatten_id: _Optional[int] = ..., lost_at_ms: _Optional[int] = ..., policy_schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., origin: _Optional[_Union[VolumeOrigin, _Mapping]] = ..., trash_name: _Optional[str] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., pool_id: _Optional[int] = ..., pool_name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., placement_id: _Optional[int] = ..., created_at_ms: _Optional[int] = ..., version: _Optional[int] = ..., attachments: _Optional[_Iterable[_Union[Attachment, _Mapping]]] = ..., uuid: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., content: _Optional[_Union[VolumeContent, str]] = ..., publications: _Optional[_Iterable[_Union[Publication, _Mapping]]] = ..., region_chunks: _Optional[int] = ..., is_share: _Optional[bool] = ..., is_exported: _Optional[bool] = ..., is_snapshot: _Optional[bool] = ..., source_name: _Optional[str] = ..., source_id: _Optional[int] = ..., flattening: _Optional[bool] = ..., snapshot_count: _Optional[int] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., load_id: _Optional[int] = ..., qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ..., effective_qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ..., copyset_count: _Optional[int] = ..., sector_bytes: _Optional[int] = ..., mirror: _Optional[str] = ..., is_standby: _Optional[bool] = ..., was_loaded: _Optional[bool] = ..., move_id: _Optional[int] = ..., moving_to: _Optional[str] = ..., move_effects: _Optional[_Iterable[str]] = ..., flatten_id: _Optional[int] = ..., lost_at_ms: _Optional[int] = ..., policy_schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., origin: _Optional[_Union[VolumeOrigin, _Mapping]] = ..., trash_name: _Optional[str] = ...) -> None: ...
 
 class VolumeOrigin(_message.Message):
     __slots__ = ("kind", "source", "source_id", "version", "format", "repository")

@@ -7,7 +7,7 @@ of the metaserver's log and of the volume map, so their names and order never ch
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 
 from curve_py.errors import InvalidError
 from curve_py.parsing.sizes import format_size
@@ -32,6 +32,7 @@ class QosLimits:
 
 
 NO_LIMITS = QosLimits()
+EXCESS_REMEDY = "Ask for less, or ask an admin of the cluster to raise that maximum."
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +42,43 @@ class AttachmentQos:
     limits: QosLimits
     attachment_count: int
     writer_count: int  # for the write limits; at least 1
+
+
+def with_defaults(limits: QosLimits, defaults: QosLimits) -> QosLimits:
+    given = asdict(limits)
+    return QosLimits(**{name: given[name] or value for name, value in asdict(defaults).items()})
+
+
+def capped(limits: QosLimits, maximum: QosLimits) -> QosLimits:
+    """A burst runs at any speed, so a maximum allows only the burst that it names."""
+    if maximum == NO_LIMITS:
+        return limits
+    values = asdict(limits)
+    for name, most in asdict(maximum).items():
+        if name == "burst_seconds":
+            values[name] = min(values[name], most)
+        elif most:
+            values[name] = min(values[name] or most, most)
+    return QosLimits(**values)
+
+
+def complaint_about_excess(
+    limits: Mapping[str, int], maximums: Mapping[str, QosLimits]
+) -> str | None:
+    """Names the strictest maximum that a limit exceeds. `maximums` has keys like "pool 'fast'"."""
+    for name, value in limits.items():
+        allowed, owner = min(
+            (getattr(capped(QosLimits(**{name: value}), maximum), name), owner)
+            for owner, maximum in maximums.items()
+        )
+        if allowed < value:
+            what = name.replace("_", " ").replace("iops", "IOPS")
+            asked, most = (
+                f"{format_size(each)}/s" if name.endswith("bandwidth") else str(each)
+                for each in (value, allowed)
+            )
+            return f"The maximum of {owner} for {what} is {most}, so a volume cannot have {asked}."
+    return None
 
 
 def check_limits(limits: Mapping[str, int]) -> None:

@@ -110,7 +110,7 @@ class VolumeInfo:
     snapshot_count: int = 0
     schedules: tuple[ScheduleInfo, ...] = ()
     load_id: int = 0  # not 0: this task has yet to load a part of its content
-    qos: QosLimits = NO_LIMITS
+    qos: QosLimits = NO_LIMITS  # its own
     sector_bytes: int = SECTOR_BYTES  # of its devices
     mirror: str = ""  # the mirror that contains the volume
     is_standby: bool = False  # only that mirror may use it
@@ -119,6 +119,7 @@ class VolumeInfo:
     origin: OriginInfo | None = None  # None: created empty, or before the upgrade to 0.7.0
     lost_at_ms: int = 0  # not 0: it may lack writes, whose loss was accepted at that time
     flatten_id: int = 0  # not 0: this task flattens it
+    effective_qos: QosLimits = NO_LIMITS  # what applies, with defaults and maximums
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,6 +147,7 @@ def origin_info(message: pb.VolumeOrigin) -> OriginInfo:
 
 
 def volume_info(message: pb.Volume) -> VolumeInfo:
+    qos = qos_limits(message.qos)
     return record_from(
         VolumeInfo,
         message,
@@ -169,7 +171,10 @@ def volume_info(message: pb.Volume) -> VolumeInfo:
         source=message.source_name,
         origin=origin_info(message.origin) if message.HasField("origin") else None,
         schedules=tuple(map(schedule_info, [*message.schedules, *message.policy_schedules])),
-        qos=qos_limits(message.qos),
+        qos=qos,
+        effective_qos=qos_limits(message.effective_qos)
+        if message.HasField("effective_qos")
+        else qos,
         sector_bytes=message.sector_bytes or SECTOR_BYTES,
     )
 

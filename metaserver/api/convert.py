@@ -13,6 +13,7 @@ from curve_py.proto.snapshot_pb2 import SnapshotSchedule
 from curve_py.proto.transfer_pb2 import BackupTarget
 from curve_py.records.by_name import message_from
 from curve_py.records.qos import NO_LIMITS
+from metaserver.domain.io_limits import effective_limits
 from metaserver.domain.policies import is_stopped
 from metaserver.domain.reach import copyset_count
 from metaserver.domain.repositories import backup_key
@@ -87,6 +88,7 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
     move = state.transfers.moves.get(volume.volume_id)
     flattening = state.transfers.flattenings.get(volume.volume_id) if volume.flattening else None
     host_nqns = {host.node_id: host.nqn for host in export.hosts} if export else {}
+    limits = effective_limits(state, volume)
     return message_from(
         meta_pb2.Volume,
         volume,
@@ -118,6 +120,7 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
         schedules=[schedule_message(state, each) for each in volume.schedules if not each.policy],
         policy_schedules=[schedule_message(state, e) for e in volume.schedules if e.policy],
         qos=None if volume.qos == NO_LIMITS else asdict(volume.qos),
+        effective_qos=None if limits is volume.qos else asdict(limits),
         copyset_count=copyset_count(state.pools[volume.pool_id], volume),
         mirror=volume.mirror.name if volume.mirror else "",
         lost_at_ms=volume.loss_mark,

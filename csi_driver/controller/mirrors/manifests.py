@@ -22,6 +22,7 @@ _ACCESS_MODES = {
     "MULTI_NODE_READER_ONLY": "ReadOnlyMany",
     "SINGLE_NODE_SINGLE_WRITER": "ReadWriteOncePod",
 }
+_DECISIVE_KEYS = ("encrypted", "mirrorGroup", "project")  # a class that differs in one cannot fit
 _SECRET_REFERENCES = {
     "node-stage": "nodeStageSecretRef",
     "node-publish": "nodePublishSecretRef",
@@ -40,7 +41,7 @@ def best_class(labels: Mapping[str, str], mirror: str, classes: Sequence[Manifes
             with contextlib.suppress(CsiError):
                 found = parse_parameters(each.get("parameters") or {})
                 normal, directory = (found.directory or found).normal(), found.directory
-                is_like = all(normal.get(k) == made.get(k) for k in ("encrypted", "mirrorGroup"))
+                is_like = all(normal.get(k) == made.get(k) for k in _DECISIVE_KEYS)
                 if (
                     found.mirror
                     and is_like

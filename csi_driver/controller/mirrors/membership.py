@@ -13,7 +13,7 @@ from csi_driver.controller.backups import remote
 from csi_driver.failures import exhausted, failed_precondition, invalid
 from csi_driver.request.backup_parameters import SECRET_PRIVATE_KEY, credentials_of
 from csi_driver.request.handle import parse_handle, parse_share_handle
-from csi_driver.request.volume_request import VolumeRequest, volume_name
+from csi_driver.request.volume_request import VolumeRequest
 from curve_py.backup.keys import parse_key
 from curve_py.base.types import MIRROR_VOLUMES_MAX
 from curve_py.errors import NotFoundError
@@ -30,10 +30,11 @@ async def prepare(
     kind, directory = wanted.parameters.mirror, wanted.parameters.directory
     if kind is None:
         return None
-    member = directory.share if directory else volume_name(wanted.name)
+    member = directory.share if directory else wanted.own_name
     # A share's directories may belong to many namespaces, so it has a mirror of its own.
-    owner = member if directory else wanted.claim.partition("/")[0] or member
-    name = ".".join(filter(None, (owner, kind.group)))
+    namespace = "" if directory else wanted.claim.partition("/")[0]
+    owner = (wanted.parameters.project, namespace) if namespace else (member,)
+    name = ".".join(filter(None, (*owner, kind.group)))
     has_key = kind.encrypted and SECRET_PRIVATE_KEY in secrets
     key = parse_key(secrets[SECRET_PRIVATE_KEY], SECRET_PRIVATE_KEY) if has_key else None
     credentials, known = credentials_of(secrets), pb.Mirror()

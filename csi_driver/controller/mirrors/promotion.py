@@ -14,6 +14,7 @@ from csi_driver.proto import csi_pb2 as csi
 from csi_driver.request.volume_request import LABEL_CLAIM, LABEL_NAME, LABEL_REQUEST
 from csi_driver.share_records import describe_share
 from curve_py.base.command_text import command_text
+from curve_py.base.types import name_prefix
 from curve_py.client import Cluster, MirrorInfo
 from curve_py.errors import ConflictError, NotFoundError
 from curve_py.parsing.durations import format_duration
@@ -24,7 +25,7 @@ def promote_namespace(
     cluster: Cluster, namespace: str, tell: Callable[[str], None], *, force: bool
 ) -> list[MirrorInfo]:
     calls = cluster.mirrors()
-    own = [m for m in calls.list() if m.name == namespace or m.name.startswith(f"{namespace}.")]
+    own = [m for m in calls.list() if _is_of_namespace(m, namespace)]
     if not own:
         raise NotFoundError(
             f"This cluster follows no mirror of the namespace '{namespace}'.",
@@ -57,6 +58,16 @@ def promote_namespace(
         for line in mirror.missing:
             tell(line)
     return promoted
+
+
+def _is_of_namespace(mirror: MirrorInfo, namespace: str) -> bool:
+    """A mirror is named [PROJECT.]NAMESPACE[.GROUP]. Its volumes' names show whether a project
+    comes first, also in a cluster that lacks the project.
+    """
+    name, prefix = mirror.name, name_prefix(mirror.name)
+    if prefix and any(name_prefix(each.name) == prefix for each in mirror.volumes):
+        name = name.removeprefix(f"{prefix}.")
+    return namespace in (mirror.name, name) or name.startswith(f"{namespace}.")
 
 
 def manifests_of(

@@ -10,10 +10,11 @@ from __future__ import annotations
 
 import contextlib
 
+from csi_driver.controller import projects
 from csi_driver.controller.snapshots import sources
 from csi_driver.controller.snapshots.records import need_snapshot, need_source_volume
 from csi_driver.failures import aborted, invalid
-from csi_driver.pools import DEFAULT_POOL, Pools
+from csi_driver.pools import Pools
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.request.capacity import clone_size, with_header
 from csi_driver.request.handle import parse_handle
@@ -53,7 +54,8 @@ async def create_clone(
     """Does nothing if the name is in use. The caller then compares that volume with its request."""
     size_bytes = size_of_copy(wanted, source)
     _check_layout(wanted, source)
-    pool = wanted.parameters.pool or DEFAULT_POOL
+    project = await projects.need_project(client, wanted.parameters.project)
+    pool = projects.pool_for(project, wanted.parameters.pool)
     if pool != source.pool_name:
         await Pools(client).find(pool)
     request = snapshot_pb2.CloneVolumeRequest(

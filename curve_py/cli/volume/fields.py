@@ -68,6 +68,14 @@ def qos_text(qos: QosLimits) -> str:
     return ", ".join(parts)
 
 
+def inherited_limits_text(volume: VolumeInfo) -> str:
+    """Says why other limits apply than the volume's own; empty if they are the same."""
+    if volume.effective_qos == volume.qos:
+        return ""
+    own = qos_text(volume.qos) or "none"
+    return f"with the defaults and maximums of its pool or project; its own limits: {own}"
+
+
 def device_fields(device: pb.Device) -> dict[str, Any]:
     """As in docs/reference/cli.md."""
     has_read_ahead = device.HasField("read_ahead_bytes")

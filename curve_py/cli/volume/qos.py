@@ -12,7 +12,7 @@ from curve_py.cli.options import DirOption, JsonOption, seconds_option
 from curve_py.cli.output import Output
 from curve_py.cli.typed_values import ReadAs
 from curve_py.cli.verb import verb
-from curve_py.cli.volume.fields import qos_text, volume_fields
+from curve_py.cli.volume.fields import inherited_limits_text, qos_text, volume_fields
 from curve_py.client import Cluster
 
 
@@ -46,7 +46,8 @@ def run(
 ) -> None:
     """Show or change the I/O limits of a volume; it may be in use.
 
-    A limit that you leave out stays as it is, and 0 removes one.
+    A limit that you leave out stays as it is, and 0 removes one. A default or a maximum then
+    applies, if there is one.
     """
     with Cluster.connect(dir) as cluster:
         volume = cluster.volumes().set_qos(
@@ -59,8 +60,10 @@ def run(
             write_bandwidth=write_bandwidth,
             burst_seconds=None if burst_seconds is None else math.ceil(burst_seconds),
         )
-    limits, count = qos_text(volume.qos), len(volume.attachments)
+    limits, count = qos_text(volume.effective_qos), len(volume.attachments)
     lines = [f"Volume '{volume.name}' {f'is limited to {limits}' if limits else 'has no limits'}."]
+    if limits and (inherited := inherited_limits_text(volume)):
+        lines.append(f"That is {inherited}.")
     if limits and count > 1:
         lines.append(f"Its {count} attachments each get an equal part.")
     if not limits and volume.qos.burst_seconds:

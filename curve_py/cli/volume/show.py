@@ -20,6 +20,7 @@ from curve_py.cli.volume.fields import (
     condition_fields,
     conditions_of,
     hides_loss,
+    inherited_limits_text,
     qos_text,
     used_text,
     volume_fields,
@@ -105,8 +106,9 @@ def _setting_rows(volume: VolumeInfo) -> _Rows:
         yield "labels", labels_text(volume.labels)
     yield "sectors", f"{volume.sector_bytes} bytes"
     yield "stripes", f"{volume.stripe_count} of {format_size(volume.stripe_unit_bytes)}"
-    if limits := qos_text(volume.qos):
-        yield "limits", limits
+    if limits := qos_text(volume.effective_qos):
+        inherited = inherited_limits_text(volume)
+        yield "limits", f"{limits} ({inherited})" if inherited else limits
 
 
 def _history_rows(name: str, volume: VolumeInfo) -> _Rows:

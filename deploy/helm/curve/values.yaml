@@ -434,8 +434,8 @@ seccomp:
   localhostProfile: ""
 
 # The StorageClasses to create. Each has `name`, `default`, `fsType`, `reclaimPolicy` and
-# `parameters` (docs/reference/csi.md#storageclass-parameters). A new class without parameters gets
-# `trimInterval: 24h`, which only `nodiscard` mounts use.
+# `parameters` (docs/reference/csi.md#storageclass-parameters), such as `{project: shop}`. A new class without
+# parameters gets `trimInterval: 24h`, which only `nodiscard` mounts use.
 storageClasses:
   - name: curve
     default: false

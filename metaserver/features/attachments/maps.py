@@ -6,8 +6,10 @@ table that the volume was created with, so most volumes share it. Thread: the as
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, replace
 
+from curve_py.access.key import Role
 from curve_py.access.keyring import Keyring
 from curve_py.access.ticket import issue_ticket
 from curve_py.records.qos import NO_LIMITS, AttachmentQos
@@ -19,12 +21,16 @@ from curve_py.records.volume_map import (
     encode,
     encode_table,
 )
+from metaserver.domain.io_limits import effective_limits
 from metaserver.domain.locality import distance
 from metaserver.domain.reach import copyset_count, reached_copysets
 from metaserver.domain.state import MetaState
 from metaserver.features.attachments.records import Attachment, AttachMode
 from metaserver.features.pools.records import Locality, Pool
+from metaserver.features.snapshots.records import COPY_HOLDER
 from metaserver.features.volumes.records import Volume
+
+_TASK_HOLDER = re.compile(r"task [0-9]+ \(")
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +93,9 @@ class Maps:
             volume.volume_id,
             volume_map.map_version,
             encoded,
-            _qos_of(volume, move.move.write_bandwidth if move and move.move else 0),
+            _qos_of(
+                state, volume, attachment, move.move.write_bandwidth if move and move.move else 0
+            ),
             ticket,
             # R9: a deposed leader may not know of a later writer. The stores see to earlier ones.
             attachment.mode is AttachMode.EXCLUSIVE and not attachment.was_joined,
@@ -125,18 +133,32 @@ def _distances(state: MetaState, pool: Pool, attachment: Attachment, table: _Tab
     return bytes(distance(pool, attachment, chunkservers[each.store_id]) for each in table.stores)
 
 
-def _qos_of(volume: Volume, move_bandwidth: int) -> AttachmentQos | None:
+def _is_own_work(state: MetaState, attachment: Attachment) -> bool:
+    """Whether a task of Curve holds it. Any client can choose a holder, so the key counts too."""
+    if not (attachment.holder == COPY_HOLDER or _TASK_HOLDER.match(attachment.holder)):
+        return False
+    if key := state.keys.get(attachment.key):
+        return key.role is Role.WORKER or (key.role is Role.ADMIN and not key.scope)
+    return not attachment.key
+
+
+def _qos_of(
+    state: MetaState, volume: Volume, attachment: Attachment, move_bandwidth: int
+) -> AttachmentQos | None:
     """Each attach and detach raises the volume's version, so all clients learn the new counts."""
-    limits = volume.qos
+    limits = volume.qos if _is_own_work(state, attachment) else effective_limits(state, volume)
     if move_bandwidth:
         bandwidth = min(move_bandwidth, limits.write_bandwidth or move_bandwidth)
         limits = replace(limits, write_bandwidth=bandwidth, burst_seconds=0)
     if limits == NO_LIMITS:
         return None
+    sharing = volume.attachments
+    if volume.snapshot:  # its backup has no limit, and so takes no part of one
+        sharing = tuple(each for each in sharing if not _is_own_work(state, each))
     # A migrating guest runs on one host at a time, so its two attachments count as one.
     idle_count = len(volume.exclusive_attachments[1:])
-    writer_count = sum(each.mode is not AttachMode.READ_ONLY for each in volume.attachments)
-    counts = (max(count - idle_count, 1) for count in (len(volume.attachments), writer_count))
+    writer_count = sum(each.mode is not AttachMode.READ_ONLY for each in sharing)
+    counts = (max(count - idle_count, 1) for count in (len(sharing), writer_count))
     return AttachmentQos(limits, *counts)
 
 

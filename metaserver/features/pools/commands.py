@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from metaserver.domain import fates, transfers
+from metaserver.domain import fates, io_limits, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, changes, joined
 from metaserver.domain.limits import check_name, check_pool_settings
@@ -233,8 +233,11 @@ def _updated(_: MetaState, command: UpdatePool) -> Text:
 @handles(UpdatePool, NOTHING, fates.POOLS, _updated)
 def update_pool(state: MetaState, command: UpdatePool) -> Pool:
     pool = updated_pool(state, command)
+    before = state.pools[pool.pool_id]
+    ids = state.snapshots.of_pool(pool.pool_id)
+    io_limits.renew_maps(state, before.settings, pool.settings, ids)
     version = state.next_version()
-    if pool.locality is not state.pools[pool.pool_id].locality:  # no other setting is in the maps
+    if pool.locality is not before.locality:  # every map has it
         state.counters.topology_version, state.changes.topology = version, True
         for copyset in state.copysets_of(pool):
             if copyset.pinned and pool.locality is Locality.OFF:

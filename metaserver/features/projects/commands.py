@@ -11,7 +11,7 @@ from itertools import islice
 
 from curve_py.base.command_text import command_text
 from curve_py.records.projects import NEEDS_ADOPT
-from metaserver.domain import fates, tenant_settings
+from metaserver.domain import fates, io_limits, tenant_settings
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text, changes
 from metaserver.domain.limits import check_name
@@ -55,6 +55,8 @@ def put_project(state: MetaState, command: PutProject) -> Done:
     if wanted == state.projects.get(wanted.name):
         return Done(changed=False)
     state.projects[wanted.name] = wanted
+    ids = (each for by in RECORD_KINDS for each in state.snapshots.find(by, wanted.name))
+    io_limits.renew_maps(state, known.settings, settings, ids)
     state.next_version()
     return Done(changed=True)
 

@@ -1,4 +1,4 @@
-"""The metrics of each volume: its used space, its newest backup and its protection.
+"""The metrics of each volume: its used space, its newest backup, its protection and its limits.
 
 A pass asks the stores about every volume, so scrapes get the finished text of the last pass. Passes
 run only while the leader is scraped, and less often the more volumes and stores there are.
@@ -21,7 +21,9 @@ from curve_py.base.supervisor import wait_for
 from curve_py.base.types import CONDITION_VOLUMES_MAX
 from curve_py.errors import NotLeaderError
 from curve_py.proto.meta_pb2 import GetVolumeConditionsRequest
+from curve_py.records.qos import QosLimits
 from curve_py.service.metric_spec import MetricSpec
+from metaserver.domain.io_limits import effective_limits
 from metaserver.features.backups.notes import BackupNotes
 from metaserver.features.mirrors.sightings import Sightings
 from metaserver.features.policies.protection import Protection
@@ -57,12 +59,25 @@ _PROTECTION = MetricSpec(
     "1 for the volume's state in `curve protection`.",
     ("pool", "volume", "state"),
 )
+_IOPS_LIMIT = MetricSpec(
+    "curve_volume_iops_limit",
+    "gauge",
+    "The IOPS limit that applies, if any, to the direction `read`, `write` or `both`.",
+    ("pool", "volume", "direction"),
+)
+_BANDWIDTH_LIMIT = MetricSpec(
+    "curve_volume_bandwidth_limit_bytes",
+    "gauge",
+    "The same for the bytes per second.",
+    ("pool", "volume", "direction"),
+)
+_DIRECTIONS = {"both": "", "read": "read_", "write": "write_"}  # prefixes in QosLimits
 _OMITTED = MetricSpec(
     "curve_cluster_volumes_omitted",
     "gauge",
-    f"Volumes beyond the first {VOLUMES_MAX:,}, which lack these three metrics.",
+    f"Volumes beyond the first {VOLUMES_MAX:,}, which lack these metrics.",
 )
-METRICS = (_USED, _BACKUP, _PROTECTION, _OMITTED)
+METRICS = (_USED, _BACKUP, _PROTECTION, _IOPS_LIMIT, _BANDWIDTH_LIMIT, _OMITTED)
 
 _Row = tuple[int, str, str, str, int]  # id, pool, name, state, and the backup's time in ms
 
@@ -132,11 +147,13 @@ class VolumeMetrics:
         state = self._replicator.state
         judge = Protection(state, self._workers, self._sightings, self._notes.damaged())
         # The judging yields to renames, and Prometheus refuses a series that appears twice.
-        rows = {
-            volume.name: (volume.volume_id, state.pools[volume.pool_id].name, volume.name, word, ms)
-            async for volume, word, ms in judge.of_each(ids)
-        }
-        families = _Families(list(rows.values()), used, omitted_count)
+        rows: dict[str, _Row] = {}
+        limits: dict[int, QosLimits] = {}
+        async for volume, word, ms in judge.of_each(ids):
+            pool = state.pools[volume.pool_id].name
+            rows[volume.name] = (volume.volume_id, pool, volume.name, word, ms)
+            limits[volume.volume_id] = effective_limits(state, volume)
+        families = _Families(list(rows.values()), used, limits, omitted_count)
         return await asyncio.to_thread(generate_latest, families)
 
 
@@ -144,6 +161,7 @@ class VolumeMetrics:
 class _Families(Collector):
     _rows: Sequence[_Row]
     _used: Mapping[int, int]
+    _limits: Mapping[int, QosLimits]
     _omitted_count: int
 
     def collect(self) -> Iterator[Metric]:
@@ -151,4 +169,11 @@ class _Families(Collector):
         yield _USED.family(((pool, name), used[i]) for i, pool, name, _, _ in rows if i in used)
         yield _BACKUP.family(((pool, name), ms / 1000) for _, pool, name, _, ms in rows if ms)
         yield _PROTECTION.family(((pool, name, state), 1) for _, pool, name, state, _ in rows)
+        for spec, field in ((_IOPS_LIMIT, "iops"), (_BANDWIDTH_LIMIT, "bandwidth")):
+            yield spec.family(
+                ((pool, name, direction), limit)
+                for i, pool, name, _, _ in rows
+                for direction, prefix in _DIRECTIONS.items()
+                if (limit := getattr(self._limits[i], prefix + field))
+            )
         yield _OMITTED.single(self._omitted_count)

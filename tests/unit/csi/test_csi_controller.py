@@ -8,6 +8,7 @@ from typing import Any
 
 import grpc
 import pytest
+from harness.models.bystanders import _Gateway
 from harness.models.metaserver_cluster import CLUSTER, Cluster
 from harness.wait import eventually_async
 
@@ -16,10 +17,13 @@ from csi_driver.controller.snapshots.listing import describe_snapshots
 from csi_driver.failures import CsiError, of_curve_error
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.request.handle import Handle, parse_handle
+from csi_driver.request.parameters import parse_parameters
 from curve_py.base.types import volume_uuid
 from curve_py.errors import NoSpaceError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import snapshot_pb2
+from curve_py.proto.project_pb2 import PutProjectRequest
+from curve_py.rules.labels import digest_name
 
 pytestmark = pytest.mark.virtual_time
 
@@ -33,6 +37,11 @@ SHARED = csi.VolumeCapability(
     block=csi.VolumeCapability.BlockVolume(),
     access_mode=Mode(mode=Mode.MULTI_NODE_MULTI_WRITER),
 )
+
+
+@pytest.fixture(autouse=True)
+def stores_take_snapshots(monkeypatch):
+    monkeypatch.setattr("metaserver.entrypoints.bootstrap.GrpcSurveyGateway", _Gateway)
 
 
 @pytest.fixture
@@ -435,3 +444,76 @@ async def test_a_mistyped_expansion_is_refused_and_changes_nothing(
     await cluster.call("ResizeVolume", resize)
     assert await expand(100 * capacity) == 100 * capacity
     assert await expand(150 * capacity) == 150 * capacity
+
+
+async def put_project(cluster: Cluster, name: str, create: bool = True, **settings: Any) -> None:
+    await cluster.call("PutProject", PutProjectRequest(name=name, create=create, settings=settings))
+
+
+async def pools_by_volume(cluster: Cluster) -> dict[str, str]:
+    listed = await cluster.call("ListVolumes", pb.ListVolumesRequest())
+    return {each.name: each.pool_name for each in listed.volumes}
+
+
+async def test_a_class_puts_its_claims_into_its_project(
+    cluster: Cluster, controller: Controller
+) -> None:
+    shop = {"project": "shop"}
+    with pytest.raises(CsiError, match="no project 'shop'"):
+        await create(controller, "pvc", parameters=shop)
+    await put_project(cluster, "shop", pools={"names": ["default"]}, max_qos={"iops": 500})
+    for more, cause in (
+        ({"pool": "fast"}, "may not use pool 'fast'"),
+        ({"iops": "501"}, "project 'shop' for IOPS is 500"),
+        ({"project": "a.b"}, "project is the name"),
+    ):
+        with pytest.raises(CsiError, match=cause):
+            await create(controller, "pvc", parameters=shop | more)
+    assert not await pools_by_volume(cluster)
+
+    limited = shop | {"iops": "500"}
+    first = await create(controller, "pvc", parameters=limited)
+    await put_project(cluster, "shop", create=False, max_qos={"iops": 100})
+    assert await create(controller, "pvc", parameters=limited) == first
+    await create(controller, "x" * 128, parameters=shop)
+    many = csi.VolumeCapability(mount={}, access_mode=Mode(mode=Mode.MULTI_NODE_MULTI_WRITER))
+    await create(controller, "files", parameters=shop, volume_capabilities=[many])
+    names = {"shop.pvc", "shop.files", f"shop.{digest_name('x' * 128)}"}
+    assert await pools_by_volume(cluster) == dict.fromkeys(names, "default")
+    for share in ("home", "shop.home"):
+        assert parse_parameters(shop | {"share": share}).directory.share == "shop.home"
+
+
+async def test_the_data_of_a_project_stays_in_its_classes(
+    cluster: Cluster, controller: Controller
+) -> None:
+    for name in ("shop", "lab"):
+        await put_project(cluster, name)
+    plain = {"volume": {"volume_id": (await create(controller, "old")).volume_id}}
+    shop = {"project": "shop"}
+    own = await create(controller, "own", parameters=shop, volume_content_source=plain)
+    taking = csi.CreateSnapshotRequest(name="s", source_volume_id=own.volume_id)
+    snapshot = (await controller.CreateSnapshot(taking, None)).snapshot
+    sources = [
+        {"volume": {"volume_id": own.volume_id}},
+        {"snapshot": {"snapshot_id": snapshot.snapshot_id}},
+    ]
+    for number, source in enumerate(sources):
+        for other in ({}, {"project": "lab"}):
+            with pytest.raises(CsiError, match="belongs to a project"):
+                await create(controller, "leak", parameters=other, volume_content_source=source)
+        await create(controller, f"c{number}", parameters=shop, volume_content_source=source)
+    assert set(await pools_by_volume(cluster)) == {"old", "shop.own", "shop.c0", "shop.c1"}
+
+
+async def test_the_capacity_is_what_the_quotas_of_the_project_leave(
+    cluster: Cluster, controller: Controller
+) -> None:
+    await put_project(cluster, "shop", quota_bytes=3 * GIB)
+    asking = csi.GetCapacityRequest(parameters={"project": "shop"})
+    await create(controller, "pvc", parameters=asking.parameters)
+    answer = await controller.GetCapacity(asking, None)
+    assert answer.maximum_volume_size.value == 2 * GIB >= answer.available_capacity
+    await put_project(cluster, "shop", create=False, volume_quota=1)
+    answer = await controller.GetCapacity(asking, None)
+    assert answer.maximum_volume_size.value == answer.available_capacity == 0

@@ -87,7 +87,7 @@ function Details({ volume, condition }) {
     Claim: volume.claim || null,
     Node: volume.nodes.join(", ") || null,
     "Attached by": lines(volume.attachments, ({ holder, mode }) => `${holder} (${mode})`),
-    "I/O limits": forms.limitsText(volume.qos) || "None",
+    "I/O limits": forms.limitsText(volume.effective_qos) || "None",
     Labels: lines(
       Object.entries(volume.labels).sort(),
       (label) => html`<code>${label.join("=")}</code>`,

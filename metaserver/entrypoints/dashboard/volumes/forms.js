@@ -172,10 +172,10 @@ export function limitsText(qos) {
 }
 
 /** @type {(volume: api.Answer) => Form} */
-export const limits = ({ name, volume_id, qos }) => ({
+export const limits = ({ name, volume_id, effective_qos: qos }) => ({
   needs: "set_volume_qos",
   title: `I/O limits of ${name}`,
-  explanation: "An empty field leaves its limit as it is, and 0 removes the limit.",
+  explanation: "An empty field leaves its limit as it is, and 0 removes the volume's own limit.",
   fields: html`
     <div class="pairs">
       ${Object.entries(SCOPES).map(([prefix, scope]) => {
@@ -192,7 +192,7 @@ export const limits = ({ name, volume_id, qos }) => ({
     const given = Object.entries(values).filter(([, value]) => value);
     const typed = given.map(([key, value]) => [key, key.endsWith("iops") ? Number(value) : value]);
     const changed = await api.setLimits({ name, volume_id }, Object.fromEntries(typed));
-    const text = limitsText(changed.qos);
+    const text = limitsText(changed.effective_qos);
     return text ? `Limited ${name} to ${text}.` : `${name} has no limits.`;
   },
 });

@@ -35,7 +35,8 @@ def check_first_labels(
     """
     check_keys(given)
     own_name = given.get("csi.name", "")
-    is_drivers = own_name and name in (own_name, digest_name(own_name))
+    forms = {name, name.partition(".")[2]}  # a StorageClass may put its project first
+    is_drivers = own_name and not forms.isdisjoint((own_name, digest_name(own_name)))
     if not (is_drivers and (of_snapshot or "csi.request" in given)):
         keys = (key for key in given if not (encrypted and (key, given[key]) == ENCRYPTED_LABEL))
         if complaint := _reserved(sorted(keys)):

@@ -7,8 +7,8 @@ from dataclasses import asdict, dataclass, replace
 from curve_py.base.command_text import command_text
 from curve_py.base.types import SECTOR_BYTES
 from curve_py.parsing.sizes import format_size, is_exact_size
-from curve_py.records.qos import QosLimits
-from metaserver.domain import fates, mirrors, quotas, schedules, transfers
+from curve_py.records.qos import EXCESS_REMEDY, QosLimits, complaint_about_excess
+from metaserver.domain import fates, io_limits, mirrors, quotas, schedules, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import changes, joined
 from metaserver.domain.fencing import without_attachments
@@ -212,6 +212,9 @@ def set_qos(state: MetaState, command: SetVolumeQos) -> Volume:
     changes = {
         key: value for key, value in asdict(command.limits).items() if key in command.changed
     }
+    # A limit that a maximum has overtaken since may be stated again, so that requests can repeat.
+    new = {key: value for key, value in changes.items() if value != getattr(volume.qos, key)}
+    refuse_invalid(complaint_about_excess(new, io_limits.maximums(state, volume)), EXCESS_REMEDY)
     limits = replace(volume.qos, **changes)
     if limits != volume.qos:
         volume = replace(volume, qos=limits, version=state.next_version())

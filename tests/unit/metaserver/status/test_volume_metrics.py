@@ -43,6 +43,13 @@ async def test_listed_volumes_have_them_and_the_trash_does_not(ready):
     }
 
 
+async def test_the_limits_that_apply_have_series(ready):
+    await ready.create("a")
+    await ready.call("UpdatePool", pb.UpdatePoolRequest(settings={"max_qos": {"iops": 500}}))
+    found = await scrape(ready)
+    assert {key: found[key] for key in found if "limit" in key} == {"iops_limit:default:a": 500}
+
+
 async def test_only_the_leader_serves_them(ready):
     await ready.create("a")
     before = await scrape(ready)
