@@ -6,6 +6,7 @@ from curve_py.cli.tree import app
 from metaserver.entrypoints.rest.app import openapi_document
 
 ROUTE_OF = {
+    "project list": "projects",
     "backup list": "backups",
     "chunkserver list": "chunkservers",
     "events": "events",

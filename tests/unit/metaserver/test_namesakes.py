@@ -28,7 +28,7 @@ from metaserver.features.repositories.commands import PutRepository
 from metaserver.features.snapshots.commands.schedules import UpdateSchedules
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.transfers.records import Owner, Remote
-from metaserver.features.volumes.commands.lifecycle import DeleteVolume
+from metaserver.features.volumes.commands.lifecycle import CreateVolume, DeleteVolume
 
 GONE = "team (deleted)"
 
@@ -101,7 +101,8 @@ def test_a_revoked_key_of_a_deleted_pool_bars_no_node_from_the_later_one():
     world.run(DeletePool(b"", 9, "team"))
     world.run(RevokeKey(b"", 9, "n"))
     add_pool(world)
-    assert not has_lost_volume(world.state, "node", "team")
+    volume = world.run(CreateVolume(b"", 9, "v", "team", 4096, 1 << 24, 1))
+    assert not has_lost_volume(world.state, "node", volume)
 
 
 def test_adopting_a_volume_leaves_the_backups_of_an_earlier_one_paused():
