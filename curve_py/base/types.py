@@ -139,6 +139,9 @@ def metadata_record_bytes(payload_bytes: int) -> int:
     return -(-(44 + METADATA_STAMP_BYTES + payload_bytes) // SECTOR_BYTES) * SECTOR_BYTES
 
 
+ALL_PROJECTS = "*"  # as the receiver of an offer
+
+
 def name_prefix(name: str) -> str:
     """The name of the project that would own this name: "shop" for shop.db and shop.db@monday.
 

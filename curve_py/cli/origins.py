@@ -7,13 +7,15 @@ that opens repositories and images is slow to import, so each function imports i
 
 from __future__ import annotations
 
+import contextlib
 import os
 from functools import partial
 
 from curve_py.cli.repeat import Traits, look_up
 from curve_py.cli.traits import places
 from curve_py.client import Cluster, OriginInfo, VolumeInfo
-from curve_py.errors import ExistsError
+from curve_py.client.core.calls import run
+from curve_py.errors import ExistsError, ForbiddenError
 from curve_py.proto import meta_pb2, transfer_pb2
 from curve_py.records.volumes import origin_info
 
@@ -40,14 +42,26 @@ def clone_traits(cluster: Cluster, volume: VolumeInfo, source: str) -> Traits:
     origin = _origin_of(cluster, volume)
     if origin is None or origin.kind != "clone" or not origin.source:
         return _other_kind(origin, source)
-    present = look_up(partial(cluster.volumes().get, source))
-    if present and present.volume_id == origin.source_id:
+    present_id, created_at_ms = _present_source(cluster, source, volume.name)
+    if present_id and present_id == origin.source_id:
         return {}
-    if present is None or origin.source != source:
+    if not present_id or origin.source != source:
         return {"source": (origin.source, source)}
-    if not origin.source_id and present.created_at_ms <= volume.created_at_ms:
+    if not origin.source_id and created_at_ms <= volume.created_at_ms:
         return {}  # a task has only the name
-    return {"source": (f"an earlier {source}", f"the present one (id {present.volume_id})")}
+    return {"source": (f"an earlier {source}", f"the present one (id {present_id})")}
+
+
+def _present_source(cluster: Cluster, source: str, clone_name: str) -> tuple[int, int]:
+    """The id and the time of what has this name, or zeros if the key sees nothing there."""
+    from curve_py.client.snapshots.operations import offer_for
+
+    if offer := run(cluster.client, offer_for(source, clone_name)):
+        return offer.snapshot_id, offer.created_at_ms
+    with contextlib.suppress(ForbiddenError):  # its offer was withdrawn
+        if found := look_up(partial(cluster.volumes().get, source)):
+            return found.volume_id, found.created_at_ms
+    return 0, 0
 
 
 def restore_traits(

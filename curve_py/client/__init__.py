@@ -97,6 +97,7 @@ if TYPE_CHECKING:
     from curve_py.records.shares import ShareList as ShareList
     from curve_py.records.shares import ShareServerInfo as ShareServerInfo
     from curve_py.records.shares import ShareUsage as ShareUsage
+    from curve_py.records.snapshots import OfferInfo as OfferInfo
     from curve_py.records.snapshots import ScheduleInfo as ScheduleInfo
     from curve_py.records.snapshots import SnapshotInfo as SnapshotInfo
     from curve_py.records.space import PoolSpace as PoolSpace

@@ -411,6 +411,16 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_snapshot__pb2.DeleteSnapshotRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
                 _registered_method=True)
+        self.UpdateOffers = channel.unary_unary(
+                '/curve.v1.MetaService/UpdateOffers',
+                request_serializer=curve__py_dot_proto_dot_snapshot__pb2.UpdateOffersRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_snapshot__pb2.Snapshot.FromString,
+                _registered_method=True)
+        self.ListOffers = channel.unary_unary(
+                '/curve.v1.MetaService/ListOffers',
+                request_serializer=curve__py_dot_proto_dot_snapshot__pb2.ListOffersRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_snapshot__pb2.OfferList.FromString,
+                _registered_method=True)
         self.RollbackVolume = channel.unary_unary(
                 '/curve.v1.MetaService/RollbackVolume',
                 request_serializer=curve__py_dot_proto_dot_snapshot__pb2.RollbackVolumeRequest.SerializeToString,
@@ -1232,6 +1242,19 @@ class MetaServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def UpdateOffers(self, request, context):
+        """An offer lets the keys of another project name the snapshot in CloneVolume, and nowhere else.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListOffers(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def RollbackVolume(self, request, context):
         """Gives the volume the content of its snapshot. It keeps its size and all its snapshots. CONFLICT: it is in use.
         """
@@ -2034,6 +2057,16 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.DeleteSnapshot,
                     request_deserializer=curve__py_dot_proto_dot_snapshot__pb2.DeleteSnapshotRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
+            ),
+            'UpdateOffers': grpc.unary_unary_rpc_method_handler(
+                    servicer.UpdateOffers,
+                    request_deserializer=curve__py_dot_proto_dot_snapshot__pb2.UpdateOffersRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_snapshot__pb2.Snapshot.SerializeToString,
+            ),
+            'ListOffers': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListOffers,
+                    request_deserializer=curve__py_dot_proto_dot_snapshot__pb2.ListOffersRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_snapshot__pb2.OfferList.SerializeToString,
             ),
             'RollbackVolume': grpc.unary_unary_rpc_method_handler(
                     servicer.RollbackVolume,
@@ -4310,6 +4343,60 @@ class MetaService:
             '/curve.v1.MetaService/DeleteSnapshot',
             curve__py_dot_proto_dot_snapshot__pb2.DeleteSnapshotRequest.SerializeToString,
             curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def UpdateOffers(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/UpdateOffers',
+            curve__py_dot_proto_dot_snapshot__pb2.UpdateOffersRequest.SerializeToString,
+            curve__py_dot_proto_dot_snapshot__pb2.Snapshot.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListOffers(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ListOffers',
+            curve__py_dot_proto_dot_snapshot__pb2.ListOffersRequest.SerializeToString,
+            curve__py_dot_proto_dot_snapshot__pb2.OfferList.FromString,
             options,
             channel_credentials,
             insecure,

@@ -26,7 +26,7 @@ from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
 from curve_py.proto import transfer_pb2 as curve__py_dot_proto_dot_transfer__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1d\x63urve_py/proto/snapshot.proto\x12\x08\x63urve.v1\x1a\x1b\x63urve_py/proto/common.proto\x1a\x1d\x63urve_py/proto/transfer.proto\"\xcf\x03\n\x08Snapshot\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x11\n\tvolume_id\x18\x03 \x01(\x04\x12\x16\n\x0evolume_deleted\x18\x04 \x01(\x08\x12\x0c\n\x04uuid\x18\x05 \x01(\t\x12\x11\n\tpool_name\x18\x06 \x01(\t\x12\x12\n\nsize_bytes\x18\x07 \x01(\x04\x12\x15\n\rcreated_at_ms\x18\x08 \x01(\x04\x12.\n\x06labels\x18\t \x03(\x0b\x32\x1e.curve.v1.Snapshot.LabelsEntry\x12\r\n\x05group\x18\n \x01(\t\x12\x10\n\x08schedule\x18\x0b \x01(\t\x12\x10\n\x08of_share\x18\x0c \x01(\x08\x12\x13\n\x0b\x63lone_count\x18\r \x01(\r\x12\x18\n\x10\x61ttachment_count\x18\x0e \x01(\r\x12\x0f\n\x07\x64\x61maged\x18\x0f \x01(\x08\x12\x18\n\x0b\x66reed_bytes\x18\x10 \x01(\x04H\x00\x88\x01\x01\x12\x13\n\x0bvolume_uuid\x18\x11 \x01(\t\x12\r\n\x05nonce\x18\x14 \x01(\x04\x12\x12\n\nlost_at_ms\x18\x1e \x01(\x04\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x42\x0e\n\x0c_freed_bytes\"C\n\x0bNewSnapshot\x12\x13\n\x0bvolume_name\x18\x01 \x01(\t\x12\x11\n\tvolume_id\x18\x02 \x01(\x04\x12\x0c\n\x04name\x18\x03 \x01(\t\"\xe7\x01\n\x16\x43reateSnapshotsRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12(\n\tsnapshots\x18\x02 \x03(\x0b\x32\x15.curve.v1.NewSnapshot\x12<\n\x06labels\x18\x03 \x03(\x0b\x32,.curve.v1.CreateSnapshotsRequest.LabelsEntry\x12\r\n\x05group\x18\x04 \x01(\t\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"t\n\x12GetSnapshotRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0bsnapshot_id\x18\x03 \x01(\x04\x12\x12\n\nwith_space\x18\x04 \x01(\x08\"\xd6\x01\n\x14ListSnapshotsRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x13\n\x0bvolume_name\x18\x02 \x01(\t\x12\x11\n\tvolume_id\x18\x03 \x01(\x04\x12\x12\n\nshort_name\x18\x04 \x01(\t\x12\r\n\x05group\x18\x05 \x01(\t\x12\x12\n\nwith_space\x18\x06 \x01(\x08\x12\x10\n\x08\x61\x66ter_id\x18\x07 \x01(\x04\x12\r\n\x05limit\x18\x08 \x01(\r\x12\x15\n\ronly_attached\x18\t \x01(\x08\"C\n\x0cSnapshotList\x12%\n\tsnapshots\x18\x01 \x03(\x0b\x32\x12.curve.v1.Snapshot\x12\x0c\n\x04more\x18\x02 \x01(\x08\"r\n\x15\x44\x65leteSnapshotRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0bsnapshot_id\x18\x03 \x01(\x04\x12\r\n\x05\x66orce\x18\x04 \x01(\x08\"c\n\x15RollbackVolumeRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0bsnapshot_id\x18\x03 \x01(\x04\"\xd3\x01\n\x10SnapshotSchedule\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x15\n\revery_seconds\x18\x02 \x01(\x04\x12\x0c\n\x04keep\x18\x03 \x01(\r\x12&\n\x06\x62\x61\x63kup\x18\x06 \x01(\x0b\x32\x16.curve.v1.BackupTarget\x12\x12\n\nnext_at_ms\x18\x04 \x01(\x04\x12\x0f\n\x07\x66\x61ilure\x18\x05 \x01(\t\x12\x17\n\x0f\x62\x61\x63ked_up_at_ms\x18\x07 \x01(\x04\x12&\n\tdeletions\x18\x08 \x01(\x0b\x32\x13.curve.v1.Deletions\"\xcc\x02\n\x12\x43loneVolumeRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x13\n\x0bsource_name\x18\x02 \x01(\t\x12\x11\n\tsource_id\x18\x03 \x01(\x04\x12\x0c\n\x04name\x18\x04 \x01(\t\x12\x12\n\nsize_bytes\x18\x05 \x01(\x04\x12\x38\n\x06labels\x18\x06 \x03(\x0b\x32(.curve.v1.CloneVolumeRequest.LabelsEntry\x12-\n\tschedules\x18\x07 \x03(\x0b\x32\x1a.curve.v1.SnapshotSchedule\x12\x11\n\tpool_name\x18\x08 \x01(\t\x12\x18\n\x10\x65xact_size_bytes\x18\t \x01(\x04\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"`\n\x14\x46lattenVolumeRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x11\n\tvolume_id\x18\x03 \x01(\x04\"\x85\x02\n\x16UpdateSchedulesRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x11\n\tvolume_id\x18\x03 \x01(\x04\x12\'\n\x03set\x18\x04 \x03(\x0b\x32\x1a.curve.v1.SnapshotSchedule\x12\x0e\n\x06remove\x18\x05 \x03(\t\x12\x11\n\tno_backup\x18\x06 \x01(\x08\x12\x15\n\rno_encryption\x18\x07 \x01(\x08\x12\x12\n\nkeeps_rate\x18\x08 \x01(\x08\x12\x10\n\x08only_new\x18\x14 \x01(\x08\x12\x18\n\x10refuse_deletions\x18\x15 \x01(\x08\"S\n\x0e\x46\x61iledSchedule\x12\x13\n\x0bvolume_name\x18\x01 \x01(\t\x12,\n\x08schedule\x18\x02 \x01(\x0b\x32\x1a.curve.v1.SnapshotSchedule\"\x8b\x01\n\x0fSnapshotSummary\x12\x16\n\x0esnapshot_count\x18\x01 \x01(\x04\x12\x15\n\rdamaged_count\x18\x02 \x01(\x04\x12\x15\n\rdamaged_names\x18\x03 \x03(\t\x12\x32\n\x10\x66\x61iled_schedules\x18\x04 \x03(\x0b\x32\x18.curve.v1.FailedScheduleb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1d\x63urve_py/proto/snapshot.proto\x12\x08\x63urve.v1\x1a\x1b\x63urve_py/proto/common.proto\x1a\x1d\x63urve_py/proto/transfer.proto\"\xe3\x03\n\x08Snapshot\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x11\n\tvolume_id\x18\x03 \x01(\x04\x12\x16\n\x0evolume_deleted\x18\x04 \x01(\x08\x12\x0c\n\x04uuid\x18\x05 \x01(\t\x12\x11\n\tpool_name\x18\x06 \x01(\t\x12\x12\n\nsize_bytes\x18\x07 \x01(\x04\x12\x15\n\rcreated_at_ms\x18\x08 \x01(\x04\x12.\n\x06labels\x18\t \x03(\x0b\x32\x1e.curve.v1.Snapshot.LabelsEntry\x12\r\n\x05group\x18\n \x01(\t\x12\x10\n\x08schedule\x18\x0b \x01(\t\x12\x10\n\x08of_share\x18\x0c \x01(\x08\x12\x13\n\x0b\x63lone_count\x18\r \x01(\r\x12\x18\n\x10\x61ttachment_count\x18\x0e \x01(\r\x12\x0f\n\x07\x64\x61maged\x18\x0f \x01(\x08\x12\x18\n\x0b\x66reed_bytes\x18\x10 \x01(\x04H\x00\x88\x01\x01\x12\x13\n\x0bvolume_uuid\x18\x11 \x01(\t\x12\r\n\x05nonce\x18\x14 \x01(\x04\x12\x12\n\nlost_at_ms\x18\x1e \x01(\x04\x12\x12\n\noffered_to\x18\x1f \x03(\t\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x42\x0e\n\x0c_freed_bytes\"C\n\x0bNewSnapshot\x12\x13\n\x0bvolume_name\x18\x01 \x01(\t\x12\x11\n\tvolume_id\x18\x02 \x01(\x04\x12\x0c\n\x04name\x18\x03 \x01(\t\"\xe7\x01\n\x16\x43reateSnapshotsRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12(\n\tsnapshots\x18\x02 \x03(\x0b\x32\x15.curve.v1.NewSnapshot\x12<\n\x06labels\x18\x03 \x03(\x0b\x32,.curve.v1.CreateSnapshotsRequest.LabelsEntry\x12\r\n\x05group\x18\x04 \x01(\t\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"t\n\x12GetSnapshotRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0bsnapshot_id\x18\x03 \x01(\x04\x12\x12\n\nwith_space\x18\x04 \x01(\x08\"\xd6\x01\n\x14ListSnapshotsRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x13\n\x0bvolume_name\x18\x02 \x01(\t\x12\x11\n\tvolume_id\x18\x03 \x01(\x04\x12\x12\n\nshort_name\x18\x04 \x01(\t\x12\r\n\x05group\x18\x05 \x01(\t\x12\x12\n\nwith_space\x18\x06 \x01(\x08\x12\x10\n\x08\x61\x66ter_id\x18\x07 \x01(\x04\x12\r\n\x05limit\x18\x08 \x01(\r\x12\x15\n\ronly_attached\x18\t \x01(\x08\"C\n\x0cSnapshotList\x12%\n\tsnapshots\x18\x01 \x03(\x0b\x32\x12.curve.v1.Snapshot\x12\x0c\n\x04more\x18\x02 \x01(\x08\"r\n\x15\x44\x65leteSnapshotRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0bsnapshot_id\x18\x03 \x01(\x04\x12\r\n\x05\x66orce\x18\x04 \x01(\x08\"\x85\x01\n\x13UpdateOffersRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0bsnapshot_id\x18\x03 \x01(\x04\x12\x10\n\x08projects\x18\x04 \x03(\t\x12\x10\n\x08withdraw\x18\x05 \x01(\x08\"|\n\x11ListOffersRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0f\n\x07project\x18\x02 \x01(\t\x12\x0c\n\x04only\x18\x03 \x01(\t\x12\x10\n\x08\x61\x66ter_id\x18\x04 \x01(\x04\x12\r\n\x05limit\x18\x05 \x01(\r\"i\n\x0fOfferedSnapshot\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x11\n\tpool_name\x18\x03 \x01(\t\x12\x12\n\nsize_bytes\x18\x04 \x01(\x04\x12\x15\n\rcreated_at_ms\x18\x05 \x01(\x04\"D\n\tOfferList\x12)\n\x06offers\x18\x01 \x03(\x0b\x32\x19.curve.v1.OfferedSnapshot\x12\x0c\n\x04more\x18\x02 \x01(\x08\"c\n\x15RollbackVolumeRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0bsnapshot_id\x18\x03 \x01(\x04\"\xd3\x01\n\x10SnapshotSchedule\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x15\n\revery_seconds\x18\x02 \x01(\x04\x12\x0c\n\x04keep\x18\x03 \x01(\r\x12&\n\x06\x62\x61\x63kup\x18\x06 \x01(\x0b\x32\x16.curve.v1.BackupTarget\x12\x12\n\nnext_at_ms\x18\x04 \x01(\x04\x12\x0f\n\x07\x66\x61ilure\x18\x05 \x01(\t\x12\x17\n\x0f\x62\x61\x63ked_up_at_ms\x18\x07 \x01(\x04\x12&\n\tdeletions\x18\x08 \x01(\x0b\x32\x13.curve.v1.Deletions\"\xcc\x02\n\x12\x43loneVolumeRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x13\n\x0bsource_name\x18\x02 \x01(\t\x12\x11\n\tsource_id\x18\x03 \x01(\x04\x12\x0c\n\x04name\x18\x04 \x01(\t\x12\x12\n\nsize_bytes\x18\x05 \x01(\x04\x12\x38\n\x06labels\x18\x06 \x03(\x0b\x32(.curve.v1.CloneVolumeRequest.LabelsEntry\x12-\n\tschedules\x18\x07 \x03(\x0b\x32\x1a.curve.v1.SnapshotSchedule\x12\x11\n\tpool_name\x18\x08 \x01(\t\x12\x18\n\x10\x65xact_size_bytes\x18\t \x01(\x04\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"`\n\x14\x46lattenVolumeRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x11\n\tvolume_id\x18\x03 \x01(\x04\"\x85\x02\n\x16UpdateSchedulesRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x11\n\tvolume_id\x18\x03 \x01(\x04\x12\'\n\x03set\x18\x04 \x03(\x0b\x32\x1a.curve.v1.SnapshotSchedule\x12\x0e\n\x06remove\x18\x05 \x03(\t\x12\x11\n\tno_backup\x18\x06 \x01(\x08\x12\x15\n\rno_encryption\x18\x07 \x01(\x08\x12\x12\n\nkeeps_rate\x18\x08 \x01(\x08\x12\x10\n\x08only_new\x18\x14 \x01(\x08\x12\x18\n\x10refuse_deletions\x18\x15 \x01(\x08\"S\n\x0e\x46\x61iledSchedule\x12\x13\n\x0bvolume_name\x18\x01 \x01(\t\x12,\n\x08schedule\x18\x02 \x01(\x0b\x32\x1a.curve.v1.SnapshotSchedule\"\x8b\x01\n\x0fSnapshotSummary\x12\x16\n\x0esnapshot_count\x18\x01 \x01(\x04\x12\x15\n\rdamaged_count\x18\x02 \x01(\x04\x12\x15\n\rdamaged_names\x18\x03 \x03(\t\x12\x32\n\x10\x66\x61iled_schedules\x18\x04 \x03(\x0b\x32\x18.curve.v1.FailedScheduleb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -40,37 +40,45 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_CLONEVOLUMEREQUEST_LABELSENTRY']._loaded_options = None
   _globals['_CLONEVOLUMEREQUEST_LABELSENTRY']._serialized_options = b'8\001'
   _globals['_SNAPSHOT']._serialized_start=104
-  _globals['_SNAPSHOT']._serialized_end=567
-  _globals['_SNAPSHOT_LABELSENTRY']._serialized_start=506
-  _globals['_SNAPSHOT_LABELSENTRY']._serialized_end=551
-  _globals['_NEWSNAPSHOT']._serialized_start=569
-  _globals['_NEWSNAPSHOT']._serialized_end=636
-  _globals['_CREATESNAPSHOTSREQUEST']._serialized_start=639
-  _globals['_CREATESNAPSHOTSREQUEST']._serialized_end=870
-  _globals['_CREATESNAPSHOTSREQUEST_LABELSENTRY']._serialized_start=506
-  _globals['_CREATESNAPSHOTSREQUEST_LABELSENTRY']._serialized_end=551
-  _globals['_GETSNAPSHOTREQUEST']._serialized_start=872
-  _globals['_GETSNAPSHOTREQUEST']._serialized_end=988
-  _globals['_LISTSNAPSHOTSREQUEST']._serialized_start=991
-  _globals['_LISTSNAPSHOTSREQUEST']._serialized_end=1205
-  _globals['_SNAPSHOTLIST']._serialized_start=1207
-  _globals['_SNAPSHOTLIST']._serialized_end=1274
-  _globals['_DELETESNAPSHOTREQUEST']._serialized_start=1276
-  _globals['_DELETESNAPSHOTREQUEST']._serialized_end=1390
-  _globals['_ROLLBACKVOLUMEREQUEST']._serialized_start=1392
-  _globals['_ROLLBACKVOLUMEREQUEST']._serialized_end=1491
-  _globals['_SNAPSHOTSCHEDULE']._serialized_start=1494
-  _globals['_SNAPSHOTSCHEDULE']._serialized_end=1705
-  _globals['_CLONEVOLUMEREQUEST']._serialized_start=1708
-  _globals['_CLONEVOLUMEREQUEST']._serialized_end=2040
-  _globals['_CLONEVOLUMEREQUEST_LABELSENTRY']._serialized_start=506
-  _globals['_CLONEVOLUMEREQUEST_LABELSENTRY']._serialized_end=551
-  _globals['_FLATTENVOLUMEREQUEST']._serialized_start=2042
-  _globals['_FLATTENVOLUMEREQUEST']._serialized_end=2138
-  _globals['_UPDATESCHEDULESREQUEST']._serialized_start=2141
-  _globals['_UPDATESCHEDULESREQUEST']._serialized_end=2402
-  _globals['_FAILEDSCHEDULE']._serialized_start=2404
-  _globals['_FAILEDSCHEDULE']._serialized_end=2487
-  _globals['_SNAPSHOTSUMMARY']._serialized_start=2490
-  _globals['_SNAPSHOTSUMMARY']._serialized_end=2629
+  _globals['_SNAPSHOT']._serialized_end=587
+  _globals['_SNAPSHOT_LABELSENTRY']._serialized_start=526
+  _globals['_SNAPSHOT_LABELSENTRY']._serialized_end=571
+  _globals['_NEWSNAPSHOT']._serialized_start=589
+  _globals['_NEWSNAPSHOT']._serialized_end=656
+  _globals['_CREATESNAPSHOTSREQUEST']._serialized_start=659
+  _globals['_CREATESNAPSHOTSREQUEST']._serialized_end=890
+  _globals['_CREATESNAPSHOTSREQUEST_LABELSENTRY']._serialized_start=526
+  _globals['_CREATESNAPSHOTSREQUEST_LABELSENTRY']._serialized_end=571
+  _globals['_GETSNAPSHOTREQUEST']._serialized_start=892
+  _globals['_GETSNAPSHOTREQUEST']._serialized_end=1008
+  _globals['_LISTSNAPSHOTSREQUEST']._serialized_start=1011
+  _globals['_LISTSNAPSHOTSREQUEST']._serialized_end=1225
+  _globals['_SNAPSHOTLIST']._serialized_start=1227
+  _globals['_SNAPSHOTLIST']._serialized_end=1294
+  _globals['_DELETESNAPSHOTREQUEST']._serialized_start=1296
+  _globals['_DELETESNAPSHOTREQUEST']._serialized_end=1410
+  _globals['_UPDATEOFFERSREQUEST']._serialized_start=1413
+  _globals['_UPDATEOFFERSREQUEST']._serialized_end=1546
+  _globals['_LISTOFFERSREQUEST']._serialized_start=1548
+  _globals['_LISTOFFERSREQUEST']._serialized_end=1672
+  _globals['_OFFEREDSNAPSHOT']._serialized_start=1674
+  _globals['_OFFEREDSNAPSHOT']._serialized_end=1779
+  _globals['_OFFERLIST']._serialized_start=1781
+  _globals['_OFFERLIST']._serialized_end=1849
+  _globals['_ROLLBACKVOLUMEREQUEST']._serialized_start=1851
+  _globals['_ROLLBACKVOLUMEREQUEST']._serialized_end=1950
+  _globals['_SNAPSHOTSCHEDULE']._serialized_start=1953
+  _globals['_SNAPSHOTSCHEDULE']._serialized_end=2164
+  _globals['_CLONEVOLUMEREQUEST']._serialized_start=2167
+  _globals['_CLONEVOLUMEREQUEST']._serialized_end=2499
+  _globals['_CLONEVOLUMEREQUEST_LABELSENTRY']._serialized_start=526
+  _globals['_CLONEVOLUMEREQUEST_LABELSENTRY']._serialized_end=571
+  _globals['_FLATTENVOLUMEREQUEST']._serialized_start=2501
+  _globals['_FLATTENVOLUMEREQUEST']._serialized_end=2597
+  _globals['_UPDATESCHEDULESREQUEST']._serialized_start=2600
+  _globals['_UPDATESCHEDULESREQUEST']._serialized_end=2861
+  _globals['_FAILEDSCHEDULE']._serialized_start=2863
+  _globals['_FAILEDSCHEDULE']._serialized_end=2946
+  _globals['_SNAPSHOTSUMMARY']._serialized_start=2949
+  _globals['_SNAPSHOTSUMMARY']._serialized_end=3088
 # @@protoc_insertion_point(module_scope)

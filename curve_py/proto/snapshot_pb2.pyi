@@ -9,7 +9,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Snapshot(_message.Message):
-    __slots__ = ("id", "name", "volume_id", "volume_deleted", "uuid", "pool_name", "size_bytes", "created_at_ms", "labels", "group", "schedule", "of_share", "clone_count", "attachment_count", "damaged", "freed_bytes", "volume_uuid", "nonce", "lost_at_ms")
+    __slots__ = ("id", "name", "volume_id", "volume_deleted", "uuid", "pool_name", "size_bytes", "created_at_ms", "labels", "group", "schedule", "of_share", "clone_count", "attachment_count", "damaged", "freed_bytes", "volume_uuid", "nonce", "lost_at_ms", "offered_to")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -36,6 +36,7 @@ class Snapshot(_message.Message):
     VOLUME_UUID_FIELD_NUMBER: _ClassVar[int]
     NONCE_FIELD_NUMBER: _ClassVar[int]
     LOST_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    OFFERED_TO_FIELD_NUMBER: _ClassVar[int]
     id: int
     name: str
     volume_id: int
@@ -55,7 +56,8 @@ class Snapshot(_message.Message):
     volume_uuid: str
     nonce: int
     lost_at_ms: int
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., volume_deleted: _Optional[bool] = ..., uuid: _Optional[str] = ..., pool_name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., created_at_ms: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., group: _Optional[str] = ..., schedule: _Optional[str] = ..., of_share: _Optional[bool] = ..., clone_count: _Optional[int] = ..., attachment_count: _Optional[int] = ..., damaged: _Optional[bool] = ..., freed_bytes: _Optional[int] = ..., volume_uuid: _Optional[str] = ..., nonce: _Optional[int] = ..., lost_at_ms: _Optional[int] = ...) -> None: ...
+    offered_to: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., volume_deleted: _Optional[bool] = ..., uuid: _Optional[str] = ..., pool_name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., created_at_ms: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., group: _Optional[str] = ..., schedule: _Optional[str] = ..., of_share: _Optional[bool] = ..., clone_count: _Optional[int] = ..., attachment_count: _Optional[int] = ..., damaged: _Optional[bool] = ..., freed_bytes: _Optional[int] = ..., volume_uuid: _Optional[str] = ..., nonce: _Optional[int] = ..., lost_at_ms: _Optional[int] = ..., offered_to: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class NewSnapshot(_message.Message):
     __slots__ = ("volume_name", "volume_id", "name")
@@ -139,6 +141,56 @@ class DeleteSnapshotRequest(_message.Message):
     snapshot_id: int
     force: bool
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., snapshot_id: _Optional[int] = ..., force: _Optional[bool] = ...) -> None: ...
+
+class UpdateOffersRequest(_message.Message):
+    __slots__ = ("header", "name", "snapshot_id", "projects", "withdraw")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
+    PROJECTS_FIELD_NUMBER: _ClassVar[int]
+    WITHDRAW_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    name: str
+    snapshot_id: int
+    projects: _containers.RepeatedScalarFieldContainer[str]
+    withdraw: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., snapshot_id: _Optional[int] = ..., projects: _Optional[_Iterable[str]] = ..., withdraw: _Optional[bool] = ...) -> None: ...
+
+class ListOffersRequest(_message.Message):
+    __slots__ = ("header", "project", "only", "after_id", "limit")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    PROJECT_FIELD_NUMBER: _ClassVar[int]
+    ONLY_FIELD_NUMBER: _ClassVar[int]
+    AFTER_ID_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    project: str
+    only: str
+    after_id: int
+    limit: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., project: _Optional[str] = ..., only: _Optional[str] = ..., after_id: _Optional[int] = ..., limit: _Optional[int] = ...) -> None: ...
+
+class OfferedSnapshot(_message.Message):
+    __slots__ = ("id", "name", "pool_name", "size_bytes", "created_at_ms")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    POOL_NAME_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    CREATED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    name: str
+    pool_name: str
+    size_bytes: int
+    created_at_ms: int
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., pool_name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., created_at_ms: _Optional[int] = ...) -> None: ...
+
+class OfferList(_message.Message):
+    __slots__ = ("offers", "more")
+    OFFERS_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
+    offers: _containers.RepeatedCompositeFieldContainer[OfferedSnapshot]
+    more: bool
+    def __init__(self, offers: _Optional[_Iterable[_Union[OfferedSnapshot, _Mapping]]] = ..., more: _Optional[bool] = ...) -> None: ...
 
 class RollbackVolumeRequest(_message.Message):
     __slots__ = ("header", "name", "snapshot_id")

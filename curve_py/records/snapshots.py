@@ -31,11 +31,23 @@ class SnapshotInfo:
     # On one replica, by deleting it. None: it was not asked for, or a copyset did not answer.
     freed_bytes: int | None
     lost_at_ms: int = 0  # not 0: it may lack writes, whose loss was accepted at that time
+    offered_to: tuple[str, ...] = ()  # the projects that may clone it; "*" stands for all
 
     @property
     def volume(self) -> str:
         """The name that the volume had."""
         return self.name.partition("@")[0]
+
+
+@dataclass(frozen=True, slots=True)
+class OfferInfo:
+    """A snapshot that a project may clone, although it belongs to another owner."""
+
+    snapshot_id: int
+    name: str  # VOLUME@NAME
+    pool: str
+    size_bytes: int
+    created_at_ms: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +77,10 @@ def snapshot_info(message: pb.Snapshot) -> SnapshotInfo:
         pool=message.pool_name,
         freed_bytes=message.freed_bytes if message.HasField("freed_bytes") else None,
     )
+
+
+def offer_info(message: pb.OfferedSnapshot) -> OfferInfo:
+    return record_from(OfferInfo, message, snapshot_id=message.id, pool=message.pool_name)
 
 
 def schedule_info(message: pb.SnapshotSchedule) -> ScheduleInfo:

@@ -6,7 +6,7 @@ from dataclasses import asdict
 from typing import Any
 
 from curve_py.access.key import Role
-from curve_py.base.types import PROTOCOL_VERSION, volume_uuid
+from curve_py.base.types import PROTOCOL_VERSION, name_prefix, volume_uuid
 from curve_py.errors import InvalidError, UnsupportedError
 from curve_py.proto import common_pb2, meta_pb2
 from curve_py.proto.snapshot_pb2 import SnapshotSchedule
@@ -24,7 +24,7 @@ from metaserver.features.attachments.records import Attachment, AttachMode
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.transfers.records import Remote
 from metaserver.features.volumes.records import Origin, Volume, VolumeContent
-from metaserver.service.acting_key import acting_key, is_visible
+from metaserver.service.acting_key import acting_key, is_visible, own_project
 from metaserver.service.metaserver import ATTACH_SECONDS
 
 _MODES = {
@@ -124,9 +124,17 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
         copyset_count=copyset_count(state.pools[volume.pool_id], volume),
         mirror=volume.mirror.name if volume.mirror else "",
         lost_at_ms=volume.loss_mark,
+        source_name=shown_source_name(volume),
         was_loaded=volume.branch is not None and volume.branch.loads,
         origin=_origin_message(state, volume.origin) if volume.origin else None,
     )
+
+
+def shown_source_name(clone: Volume) -> str:
+    """An admin can give a project a clone of something that was never offered to it."""
+    project, receiver = own_project(), clone.origin.receiver if clone.origin else ""
+    is_known = not project or project in (receiver, name_prefix(clone.source_name))
+    return clone.source_name if is_known else ""
 
 
 def _origin_message(state: MetaState, origin: Origin) -> meta_pb2.VolumeOrigin:
@@ -145,6 +153,8 @@ def _may_learn(state: MetaState, origin: Origin) -> bool:
         return True
     if key.role not in (Role.ADMIN, Role.PROVISIONER, Role.VIEWER):
         return False
+    if key.project and key.project == origin.receiver:
+        return True
     return is_visible(state, origin.source_id) or (pool is not None and pool.name == key.pool)
 
 

@@ -146,6 +146,11 @@ PROJECTS = Undone(
     "quotas and I/O limits.",
     "Check `curve project list`.",
 )
+OFFERS = Undone(
+    "offers",
+    "Later offers of snapshots to projects are gone, and withdrawn ones are back.",
+    "Check `curve snapshot offers`.",
+)
 SERVERS = Undone(
     "servers",
     "Later drains and removals of chunkservers are undone, and the maintenance of running ones "

@@ -8,11 +8,13 @@ RefusedError. Thread: the asyncio loop.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from itertools import chain
 from typing import Any, NoReturn
 
 from curve_py.access.key import Role
 from curve_py.base.types import name_prefix
+from metaserver.domain.offers import is_offered
 from metaserver.domain.projects import owning_name, project_of
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.snapshot_index import By
@@ -120,8 +122,9 @@ def check_scope(state: MetaState, key: KeyRecord, order: Any) -> None:
         return
     touches, kind = TOUCHES[type(order)], "project" if key.project else "pool"
     if key.project:
+        touches = _without_offered(state, key, order, touches)
         _check_own_names(key, order, touches)
-    if not all(reaches(state, key, each) for each in named_volumes(state, order)):
+    if not all(reaches(state, key, each) for each in named_volumes(state, order, touches)):
         forbid(key, f"use a volume of another {kind}, or its name")
     if not all(transfer_in_scope(state, key, each) for each in values(order, touches.task)):
         forbid(key, f"use a task of another {kind}")
@@ -136,6 +139,22 @@ def check_scope(state: MetaState, key: KeyRecord, order: Any) -> None:
     if not all(may_use_pool(state, key, name) for name in values(order, touches.pool)):
         remedy = "Choose one from `curve pool list`." if key.project else f"Give --pool {key.pool}."
         forbid(key, "use another pool", remedy)
+
+
+def _without_offered(state: MetaState, key: KeyRecord, order: Any, touches: Touches) -> Touches:
+    """What is left to check if the source of a clone is offered to the key's project."""
+    if touches.offered is None:
+        return touches
+    name, source_id = (getattr(order, field) for field in touches.offered)
+    source = state.find_volume(name, source_id)
+    if source and source_id in (0, source.volume_id) and is_offered(state, source, key.project):
+        names = tuple(each for each in touches.names if each not in touches.offered)
+        ids = tuple(each for each in touches.ids if each not in touches.offered)
+        return replace(touches, names=names, ids=ids)
+    if name and name_prefix(name) != key.project:  # whether it exists or not
+        what = "clone a source that its project neither owns nor is offered"
+        forbid(key, what, "See: curve snapshot offers")
+    return touches
 
 
 def _check_own_names(key: KeyRecord, order: Any, touches: Touches) -> None:

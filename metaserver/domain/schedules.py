@@ -144,7 +144,7 @@ def store(state: MetaState, volume: Volume, new: Schedule) -> None:
 
 
 def expired(state: MetaState, volume: Volume, schedule: Schedule) -> Iterable[Volume]:
-    """The schedule's snapshots that are older than the newest `keep` intact ones."""
+    """The schedule's snapshots older than the newest `keep` intact ones, unless offered."""
     if not is_in_force(state, schedule):
         return
     taken = [state.volumes[i] for i in state.snapshots.find(By.VOLUME_ID, volume.volume_id)]
@@ -156,7 +156,8 @@ def expired(state: MetaState, volume: Volume, schedule: Schedule) -> Iterable[Vo
     for facts, snapshot in own:
         if facts.schedule != schedule.name:
             continue
-        if intact_count >= schedule.keep and snapshot.volume_id != schedule.backed_up_id:
+        is_needed = snapshot.volume_id == schedule.backed_up_id or facts.offers
+        if intact_count >= schedule.keep and not is_needed:
             yield snapshot
         if not facts.damaged:
             intact_count += 1

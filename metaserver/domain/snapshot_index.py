@@ -28,6 +28,7 @@ class By(IntEnum):
     SHORT_NAME = auto()
     GROUP = auto()
     CSI_BACKUP = auto()  # by the repository of their VolumeSnapshot
+    OFFERED_TO = auto()  # by the project of each offer, which may be void
     ATTEMPT = auto()  # pending snapshots
     PENDING_OF = auto()  # pending snapshots, by their volume
     BRANCHING_FROM = auto()  # volumes with an unconfirmed branch, by its snapshot
@@ -333,6 +334,8 @@ def _snapshot_keys(snapshot: Volume, facts: Snapshot) -> _Keys:
         (by_volume_name, volume_name),
         (by_short_name, short_name),
     ]
+    if facts.offers:
+        keys += [(By.OFFERED_TO, each.project) for each in facts.offers]
     if facts.group:
         keys.append((By.GROUP, facts.group))
     if facts.schedule.startswith(SNAPSHOT_MARK):

@@ -29,6 +29,8 @@ class Touches:
     project: str = ""  # the name of a project
     # Other names that must be a project's own: a volume's new name, or that of a repository.
     own_names: tuple[str, ...] = ()
+    # One of `names` and one of `ids`. They may mean a snapshot that is offered to a key's project.
+    offered: tuple[str, str] | None = None
 
 
 NOTHING = Touches()
@@ -66,9 +68,11 @@ def values(order: Any, *paths: str) -> Iterator[Any]:
             yield value
 
 
-def named_volumes(state: MetaState, order: object) -> Iterator[Volume]:
+def named_volumes(
+    state: MetaState, order: object, touches: Touches | None = None
+) -> Iterator[Volume]:
     """If a command or a request has a name and an id, both count, whichever its handler prefers."""
-    touches = TOUCHES.get(type(order), NOTHING)
+    touches = touches or TOUCHES.get(type(order), NOTHING)
     ids = list(values(order, *touches.ids))
     for name in values(order, touches.trash_name):
         ids += state.snapshots.find(By.TRASH_NAME, name)

@@ -41,7 +41,7 @@ RPCS = {
         ListPools ListCopysets GetVolume HoldName ListNames""",
     "AaPpVv": """GetClusterStatus GetSecurity GetActivity GetVolumeUsage ListMetaservers ListTasks
         ListRepositories GetRepository UseRepository
-        ListPolicies ListProtection EndToken
+        ListOffers ListPolicies ListProtection EndToken
         ListTransfers ListTrash ListShares ListExports ScrubStores GetMirror
         ListMirrors GetHealth GetPoolSpace GetProject ListProjects""",
     "APV": "ListEvents ListKeys",
@@ -51,6 +51,7 @@ RPCS = {
         SetPolicy PausePolicy ResumePolicy RunPolicy DeletePolicy LabelVolume RequestRepair
         RenameVolume DeleteVolume RestoreVolume PurgeVolume PublishVolume UnpublishVolume
         CreateExport UpdateExport DeleteExport CreateSnapshots DeleteSnapshot RollbackVolume
+        UpdateOffers
         FlattenVolume CancelTransfer RetryTransfer PrepareWorker CreateShare UpdateShare
         UnwrapDataKey PublishShare UnpublishShare CreateShareDirectory ResizeShareDirectory
         DeleteShareDirectory SetSectorSize CreateMirror SyncMirror DemoteMirror PromoteMirror

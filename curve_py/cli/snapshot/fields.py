@@ -8,6 +8,7 @@ from typing import Annotated, Any
 
 import typer
 
+from curve_py.base.types import ALL_PROJECTS
 from curve_py.cli.completion import Completes
 from curve_py.client import BackupPlan, ScheduleInfo, SnapshotInfo
 from curve_py.parsing.durations import format_duration
@@ -37,6 +38,10 @@ def time_text(at_ms: int) -> str:
 
 def freed_text(snapshot: SnapshotInfo) -> str:
     return "unknown" if snapshot.freed_bytes is None else format_size(snapshot.freed_bytes)
+
+
+def receivers_text(snapshot: SnapshotInfo) -> str:
+    return "all projects" if ALL_PROJECTS in snapshot.offered_to else ", ".join(snapshot.offered_to)
 
 
 def plan_text(plan: BackupPlan) -> str:

@@ -11,7 +11,7 @@ from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import LabelFilter, PoolFilter, selection
-from curve_py.cli.snapshot.fields import freed_text, snapshot_fields, time_text
+from curve_py.cli.snapshot.fields import freed_text, receivers_text, snapshot_fields, time_text
 from curve_py.client import Cluster, SnapshotInfo
 from curve_py.parsing.sizes import format_size
 from curve_py.rules.data_loss import LOST_HEALTH
@@ -65,5 +65,6 @@ def _notes(snapshot: SnapshotInfo) -> str:
         "volume deleted": snapshot.volume_deleted,
         f"group {snapshot.group}": snapshot.group,
         f"schedule {snapshot.schedule}": snapshot.schedule,
+        f"offered to {receivers_text(snapshot)}": snapshot.offered_to,
     }
     return ", ".join(note for note, applies in notes.items() if applies) or "-"

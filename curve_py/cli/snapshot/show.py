@@ -7,7 +7,13 @@ from dataclasses import asdict
 
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.cli.snapshot.fields import SnapshotArgument, freed_text, snapshot_fields, time_text
+from curve_py.cli.snapshot.fields import (
+    SnapshotArgument,
+    freed_text,
+    receivers_text,
+    snapshot_fields,
+    time_text,
+)
 from curve_py.cli.tables import PROPERTIES
 from curve_py.client import Cluster, SnapshotInfo
 from curve_py.parsing.sizes import format_size
@@ -44,6 +50,8 @@ def _rows(snapshot: SnapshotInfo) -> Iterator[tuple[str, object]]:
     why = " (a copyset did not answer)" if snapshot.freed_bytes is None else " on each replica"
     yield "deleting frees", freed_text(snapshot) + why
     yield "clones", snapshot.clone_count
+    if snapshot.offered_to:
+        yield "offered to", receivers_text(snapshot)
     if snapshot.group:
         yield "group", snapshot.group
     if snapshot.schedule:

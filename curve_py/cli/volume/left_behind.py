@@ -9,6 +9,8 @@ from curve_py.base.command_text import command_text
 from curve_py.cli.selection import labels_text
 from curve_py.cli.volume.fields import qos_text
 from curve_py.client import Cluster, VolumeInfo
+from curve_py.client.core.calls import run
+from curve_py.client.snapshots.operations import offer_for
 from curve_py.errors import CurveError
 from curve_py.records.snapshots import is_snapshot_name
 from curve_py.rules import inheritance
@@ -18,6 +20,8 @@ from curve_py.rules.labels import restored_labels
 def inheritance_lines(cluster: Cluster, source_name: str, clone: VolumeInfo) -> list[str]:
     lines = [inheritance.sentence("clone")]
     with contextlib.suppress(CurveError):  # the clone exists, so the command must not fail
+        if run(cluster.client, offer_for(source_name, clone.name)):
+            return lines  # the settings of its volume are the owner's affair
         if source := _volume_of(cluster, source_name):
             lines += _differences(source, clone)
     return lines

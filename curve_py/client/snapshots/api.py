@@ -11,7 +11,7 @@ from curve_py.client.core.calls import run
 from curve_py.client.core.connection import Connection, VolumeOpener
 from curve_py.client.snapshots import operations
 from curve_py.client.snapshots.diff import RangeScan, check_opened, look_up
-from curve_py.records.snapshots import ScheduleInfo, SnapshotInfo
+from curve_py.records.snapshots import OfferInfo, ScheduleInfo, SnapshotInfo
 from curve_py.records.volumes import VolumeInfo
 
 
@@ -63,6 +63,18 @@ class Snapshots:
         its size and all its snapshots, and loses what was written since the newest one.
         """
         return run(self._client, operations.rollback(name))
+
+    def offer(self, name: str, projects: str | Sequence[str]) -> SnapshotInfo:
+        """Lets these projects clone the snapshot too. "*" stands for all, also later ones."""
+        return run(self._client, operations.offer(name, projects))
+
+    def withdraw(self, name: str, projects: str | Sequence[str] | None = None) -> SnapshotInfo:
+        """Ends the offers to these projects, or every offer. The clones keep their data."""
+        return run(self._client, operations.withdraw(name, projects))
+
+    def offers(self, project: str = "") -> builtins.list[OfferInfo]:
+        """Returns what is offered to the project: by default to that of the key, or else to any."""
+        return run(self._client, operations.offers(project))
 
     def diff(
         self,

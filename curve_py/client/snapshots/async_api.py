@@ -12,7 +12,7 @@ from curve_py.client.core.async_connection import AsyncConnection, AsyncVolumeOp
 from curve_py.client.core.calls import run_async
 from curve_py.client.snapshots import operations
 from curve_py.client.snapshots.diff import RangeScan, check_opened, look_up
-from curve_py.records.snapshots import ScheduleInfo, SnapshotInfo
+from curve_py.records.snapshots import OfferInfo, ScheduleInfo, SnapshotInfo
 from curve_py.records.volumes import VolumeInfo
 
 
@@ -65,6 +65,20 @@ class AsyncSnapshots:
         its size and all its snapshots, and loses what was written since the newest one.
         """
         return await run_async(self._client, operations.rollback(name))
+
+    async def offer(self, name: str, projects: str | Sequence[str]) -> SnapshotInfo:
+        """Lets these projects clone the snapshot too. "*" stands for all, also later ones."""
+        return await run_async(self._client, operations.offer(name, projects))
+
+    async def withdraw(
+        self, name: str, projects: str | Sequence[str] | None = None
+    ) -> SnapshotInfo:
+        """Ends the offers to these projects, or every offer. The clones keep their data."""
+        return await run_async(self._client, operations.withdraw(name, projects))
+
+    async def offers(self, project: str = "") -> builtins.list[OfferInfo]:
+        """Returns what is offered to the project: by default to that of the key, or else to any."""
+        return await run_async(self._client, operations.offers(project))
 
     async def diff(
         self,

@@ -4,16 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from curve_py.base.types import name_prefix
 from curve_py.client.backups.operations import KeyFile, check_encryption, metadata_schedule, target
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.client.core.requests import get_volume
-from curve_py.errors import InvalidError
+from curve_py.errors import ForbiddenError, InvalidError, UnsupportedError
 from curve_py.parsing.durations import parse_duration
 from curve_py.parsing.lists import split_list
 from curve_py.parsing.sizes import parse_rate
 from curve_py.proto import snapshot_pb2 as pb
-from curve_py.records.snapshots import ScheduleInfo, SnapshotInfo, snapshot_info
+from curve_py.records.snapshots import (
+    OfferInfo,
+    ScheduleInfo,
+    SnapshotInfo,
+    is_snapshot_name,
+    offer_info,
+    snapshot_info,
+)
 from curve_py.records.volumes import VolumeInfo, volume_info
 
 
@@ -92,6 +100,43 @@ class SnapshotPages:
         if self.has_more:
             self._after_id = page.snapshots[-1].id
         return [snapshot_info(message) for message in page.snapshots]
+
+
+# --- Offers -------------------------------------------------------------------------------------
+
+
+def offer(name: str, projects: Sequence[str]) -> Operation[SnapshotInfo]:
+    request = pb.UpdateOffersRequest(name=_checked(name), projects=split_list(projects))
+    return snapshot_info((yield Rpc("UpdateOffers", request)))
+
+
+def withdraw(name: str, projects: Sequence[str] | None) -> Operation[SnapshotInfo]:
+    names = split_list(projects or ())
+    if projects is not None and not names:  # on the wire, an empty list means all
+        raise InvalidError("No project is named.", "Leave the projects out to end every offer.")
+    request = pb.UpdateOffersRequest(name=_checked(name), projects=names, withdraw=True)
+    return snapshot_info((yield Rpc("UpdateOffers", request)))
+
+
+def offers(project: str) -> Operation[list[OfferInfo]]:
+    found: list[OfferInfo] = []
+    while True:
+        after_id = found[-1].snapshot_id if found else 0
+        page = yield Rpc("ListOffers", pb.ListOffersRequest(project=project, after_id=after_id))
+        found += map(offer_info, page.offers)
+        if not page.more:
+            return found
+
+
+def offer_for(source: str, clone_name: str) -> Operation[OfferInfo | None]:
+    """The offer of a clone's source. A receiver's key can look the source up in no other way."""
+    if not is_snapshot_name(source) or name_prefix(clone_name) in ("", name_prefix(source)):
+        return None
+    try:
+        page = yield Rpc("ListOffers", pb.ListOffersRequest(only=source))
+    except (UnsupportedError, ForbiddenError):  # metaservers of 0.6.0 do not know the call
+        return None
+    return next(map(offer_info, page.offers), None)
 
 
 # --- Schedules ----------------------------------------------------------------------------------

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from curve_py.backup.blocks import Range
 from curve_py.client import Cluster
 from curve_py.client.snapshots.diff import RangeScan
-from curve_py.errors import NotFoundError
+from curve_py.errors import NotFoundError, UnavailableError
 from curve_py.proto import meta_pb2
 
 
@@ -17,10 +17,16 @@ class SnapshotSource:
     def __init__(self, cluster: Cluster, snapshot_id: int, holder: str) -> None:
         found = cluster.client.call("GetVolume", meta_pb2.GetVolumeRequest(volume_id=snapshot_id))
         self.size_bytes: int = found.size_bytes
-        self._snapshot = cluster.volumes().open(found.name, holder=holder, raw=True)
+        # If another project owns the snapshot, its name may change during the task. The next try
+        # finds the new one, which the task's error must not reveal.
+        renamed = UnavailableError("The snapshot was renamed while it was being opened.")
+        try:
+            self._snapshot = cluster.volumes().open(found.name, holder=holder, raw=True)
+        except NotFoundError:
+            raise renamed from None
         if self._snapshot.attachment.volume_id != snapshot_id:
             self.close()
-            raise NotFoundError(f"Snapshot '{found.name}' was deleted.")
+            raise renamed
 
     def data_ranges(self, offset: int) -> Iterator[Range]:
         scan = RangeScan(self.size_bytes, offset)

@@ -15,6 +15,7 @@ from typing import Annotated, Any
 from fastapi import Depends, Query, Request
 
 from curve_py.client.core.calls import Operation, Result, Rpc, Step
+from curve_py.client.snapshots.operations import offer_for
 from curve_py.errors import ConflictError, CurveError
 from curve_py.proto.meta_pb2 import GetVolumeRequest
 from curve_py.service.premises import assumed, assuming, loses_only, premise
@@ -43,6 +44,13 @@ def _names_in(step: Step) -> Iterator[tuple[Any, str, str]]:
                 break
 
 
+def _present_id(message: Any, name_field: str) -> Operation[int]:
+    name = getattr(message, name_field)
+    if name_field == "source_name" and (offer := (yield from offer_for(name, message.name))):
+        return offer.snapshot_id
+    return int((yield Rpc("GetVolume", GetVolumeRequest(name=name))).id)
+
+
 def _by_id(operation: Operation[Result], volume_id: int) -> Operation[Result]:
     """Each RPC gets the id in place of the name, so the name may also pass on after the check."""
     try:
@@ -50,7 +58,7 @@ def _by_id(operation: Operation[Result], volume_id: int) -> Operation[Result]:
         while True:
             for message, name_field, id_field in _names_in(step):
                 name = getattr(message, name_field)
-                if (yield Rpc("GetVolume", GetVolumeRequest(name=name))).id != volume_id:
+                if (yield from _present_id(message, name_field)) != volume_id:
                     other = "snapshot" if "@" in name else "volume"
                     raise ConflictError(f"Another {other} has taken the name '{name}'.", LOOK_AGAIN)
                 message.ClearField(name_field)

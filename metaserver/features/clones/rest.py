@@ -9,21 +9,24 @@ from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Literal
 
-from curve_py.base.types import name_prefix
 from curve_py.client.clones import operations as clone_operations
 from curve_py.client.core.requests import get_volume
 from curve_py.client.snapshots import operations as snapshot_operations
 from curve_py.errors import NotFoundError
+from curve_py.proto.snapshot_pb2 import ListOffersRequest
+from curve_py.records.snapshots import OfferInfo, offer_info
+from metaserver.api.convert import shown_source_name
+from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.identity import ClusterById
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.routers import api_router
-from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Limit, Page, PathName, page_of
+from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Limit, Page, PathName, page_of
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState, not_found
 from metaserver.features.volumes.records import Volume
 from metaserver.features.volumes.rest import NewClone, volume_of
 from metaserver.features.volumes.rest import Volume as VolumeAnswer
-from metaserver.service.acting_key import is_visible, own_project
+from metaserver.service.acting_key import is_visible
 from metaserver.service.passes import in_slices
 
 router = api_router()
@@ -60,7 +63,7 @@ async def get_family(
         raise NotFoundError(not_found(name, 0))
     while (parent := state.volumes.get(_parent_id(top))) and _is_shown(state, parent):
         top = parent
-    members = [_root(top)]
+    members = [_root(state, top)]
     for number, member in enumerate(members, 1):  # breadth first: the list grows as it is read
         if (missing := after + limit + 1 - len(members)) <= 0:
             break
@@ -97,18 +100,37 @@ def _member(volume: Volume) -> Member:
     )
 
 
-def _root(top: Volume) -> Member:
-    """For a project's key, the family begins below a parent that has another project's name."""
-    if _parent_id(top):
-        parent = _deleted_parent(top)
-        if own_project() in ("", name_prefix(parent.name)):
-            return parent
+def _root(state: MetaState, top: Volume) -> Member:
+    """The family begins below a parent whose name the key may not learn."""
+    if _parent_id(top) and (parent := _absent_parent(state, top)).name:
+        return parent
     return replace(_member(top), parent_id=0)
 
 
-def _deleted_parent(child: Volume) -> Member:
-    name = child.name.partition("@")[0] if child.snapshot else child.source_name
-    return Member(_parent_id(child), 0, name, "snapshot" if "@" in name else "volume", True, 0, 0)
+def _absent_parent(state: MetaState, child: Volume) -> Member:
+    """It is deleted, or belongs to the project that has offered it."""
+    is_deleted = not (child.origin and child.origin.receiver and child.source_id in state.volumes)
+    name = child.name.partition("@")[0] if child.snapshot else shown_source_name(child)
+    return Member(
+        _parent_id(child), 0, name, "snapshot" if "@" in name else "volume", is_deleted, 0, 0
+    )
+
+
+@dataclass(frozen=True)
+class OfferPage(Page):
+    offers: Sequence[OfferInfo]
+
+
+@router.get("/offers", tags=["snapshots"])
+@needs("ListOffers")
+async def list_offers(
+    cluster: Cluster, project: Filter = "", after: After = 0, limit: Limit = PAGE_DEFAULT
+) -> OfferPage:
+    """The snapshots of others that a project may clone; by default, the project of the key."""
+    request = ListOffersRequest(project=project, after_id=after, limit=limit)
+    page = await cluster.client.call("ListOffers", request)
+    offers = [offer_info(each) for each in page.offers]
+    return OfferPage(offers, next=offers[-1].snapshot_id if page.more else None)
 
 
 @router.post("/volumes/{name}/clone", status_code=201, tags=["volumes"])

@@ -17,6 +17,7 @@ from metaserver.api.conditions import names_repository, safe_remotes
 from metaserver.api.convert import any_content_of, check_reference, request_id_of, seconds_left
 from metaserver.api.rpc import PROVISIONERS, Calls, rpc, to
 from metaserver.domain.log_version import LOG_0_7
+from metaserver.domain.offers import pool_of_clone
 from metaserver.domain.repositories import need_repository, resolved
 from metaserver.domain.touches import NEW_VOLUME_INSIDE, SNAPSHOT, VOLUME
 from metaserver.domain.volume_sizes import asked_size
@@ -71,9 +72,10 @@ class CloneCalls(Calls):
         """Only a clone in another pool is a copy. Raises NoSpaceError."""
         state = self._state
         source = state.find_volume(request.source_name, request.source_id)
-        pool = state.pool_of_name(request.pool_name)
-        is_copy = source and pool and pool.pool_id != source.pool_id
-        if source and pool and is_copy and not state.find_volume(request.name, 0):
+        if source is None or state.find_volume(request.name, 0):
+            return contextlib.nullcontext()
+        pool = state.pool_of_name(request.pool_name or pool_of_clone(state, source, request.name))
+        if pool and pool.pool_id != source.pool_id:
             return await self._admission.admit_clone(source, request.name, pool)
         return contextlib.nullcontext()
 

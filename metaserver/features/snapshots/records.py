@@ -5,13 +5,24 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from curve_py.base.types import POLICY_MARK
-from metaserver.domain.log_version import LOG_0_4, LOG_0_5, since
+from metaserver.domain.log_version import LOG_0_4, LOG_0_5, LOG_0_7, since
 from metaserver.features.shares.records import Share
 from metaserver.features.transfers.records import Remote
 
 COPY_HOLDER = "the metaserver, which copies an image"
 
 
+@since(LOG_0_7)
+@dataclass(frozen=True, slots=True)
+class Offer:
+    """Lets a project clone a snapshot (domain/offers.py)."""
+
+    project: str  # or ALL_PROJECTS
+    # Tells the project from a later one of its name. None: there was no such project.
+    project_created_at_ms: int | None = None
+
+
+@since(LOG_0_7, "offers")
 @dataclass(frozen=True, slots=True)
 class Snapshot:
     """What makes a volume record a snapshot. The record has the name VOLUME@NAME."""
@@ -32,6 +43,7 @@ class Snapshot:
     nonce: int = 0
     # While the snapshot is pending, this is the token of the mirror that takes it.
     token: int = 0
+    offers: tuple[Offer, ...] = ()  # by project
 
 
 @since(LOG_0_5, "ended_backup")

@@ -51,6 +51,14 @@ class NewGroup(shapes.Body):
     labels: dict[shapes.Text, shapes.Text] = Field(default_factory=dict)
 
 
+class NewOffer(shapes.Body):
+    projects: list[shapes.Name] = Field(min_length=1, description='"*" stands for all projects.')
+
+
+class Withdrawal(shapes.Body):
+    projects: list[shapes.Name] = Field(default_factory=list, description="By default, all.")
+
+
 @dataclass(frozen=True)
 class SnapshotGroup:
     name: str
@@ -170,3 +178,18 @@ async def get_snapshot(cluster: Cluster, name: PathName) -> Snapshot:
 @needs("DeleteSnapshot")
 async def delete_snapshot(cluster: ClusterById, name: PathName, force: Force = False) -> None:
     await cluster.run(operations.delete(name, force))
+
+
+@router.post("/{name}/offer")
+@needs("UpdateOffers")
+async def offer_snapshot(cluster: ClusterById, name: PathName, body: NewOffer) -> Snapshot:
+    """Lets these projects clone it too."""
+    return shapes.extended(Snapshot, await cluster.run(operations.offer(name, body.projects)))
+
+
+@router.post("/{name}/withdraw")
+@needs("UpdateOffers")
+async def withdraw_snapshot(cluster: ClusterById, name: PathName, body: Withdrawal) -> Snapshot:
+    """Ends offers. The clones keep their data."""
+    withdrawal = operations.withdraw(name, body.projects or None)
+    return shapes.extended(Snapshot, await cluster.run(withdrawal))

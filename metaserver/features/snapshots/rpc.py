@@ -10,7 +10,7 @@ from typing import Any
 
 from curve_py.access.key import Role
 from curve_py.base import clock
-from curve_py.base.types import volume_uuid
+from curve_py.base.types import ALL_PROJECTS, name_prefix, volume_uuid
 from curve_py.errors import ExistsError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
@@ -18,9 +18,12 @@ from curve_py.proto.common_pb2 import Empty
 from metaserver.api.conditions import safe_remotes
 from metaserver.api.convert import check_reference, request_id_of, seconds_left
 from metaserver.api.rpc import PROVISIONERS, VIEWERS, Calls, rpc, to
+from metaserver.domain import offers
+from metaserver.domain.projects import need_project
 from metaserver.domain.snapshot_index import By, common_ids
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import SNAPSHOT, VOLUME, Touches
+from metaserver.features.snapshots.commands.offers import UpdateOffers, check_receivers
 from metaserver.features.snapshots.commands.schedules import UpdateSchedules, completed
 from metaserver.features.snapshots.commands.snapshots import (
     SNAPSHOTTED,
@@ -39,7 +42,7 @@ from metaserver.features.snapshots.retention_changes import (
 from metaserver.features.snapshots.taking import VolumeSnapshots
 from metaserver.features.volumes.commands.labelling import check_first_labels
 from metaserver.features.volumes.records import Volume, facts_of
-from metaserver.service.acting_key import is_limited, visible_ids
+from metaserver.service.acting_key import is_limited, is_visible, own_project, visible_ids
 from metaserver.service.passes import in_slices
 from metaserver.service.premises import asks_about_loss, check_loss, require
 
@@ -118,6 +121,43 @@ class SnapshotCalls(Calls):
         )
         return Empty()
 
+    @rpc(PROVISIONERS, SNAPSHOT)
+    async def UpdateOffers(self, request: pb.UpdateOffersRequest, _: Any) -> pb.Snapshot:
+        request_id, projects = request_id_of(request.header), tuple(request.projects)
+        check_named(request.name, request.snapshot_id)
+        check_receivers(projects)
+        if not (request.withdraw or is_limited()):  # a limited key must not learn which exist
+            state = await self._replicator.read_barrier()
+            for name in sorted(set(projects) - {ALL_PROJECTS}):
+                need_project(state, name)
+        snapshot = await self._meta.change(
+            UpdateOffers(request_id, request.name, request.snapshot_id, projects, request.withdraw)
+        )
+        return snapshot_message(self._state, snapshot, None)
+
+    @rpc(VIEWERS, Touches(project="project"))
+    async def ListOffers(self, request: pb.ListOffersRequest, _: Any) -> pb.OfferList:
+        state = await self._replicator.read_barrier()
+        project = request.project or own_project()
+        if project:
+            need_project(state, project)
+        ids, page = _offer_ids(state, project, request.only), pb.OfferList()
+        async for snapshot_id in in_slices(ids[bisect_right(ids, request.after_id) :]):
+            each = state.volumes.get(snapshot_id)
+            if each is None or not _is_listed_offer(state, each, project):
+                continue
+            if len(page.offers) == min(request.limit or _LIST_MAX, _LIST_MAX):
+                page.more = True
+                break
+            page.offers.add(
+                id=snapshot_id,
+                name=each.name,
+                pool_name=state.pools[each.pool_id].name,
+                size_bytes=each.size_bytes,
+                created_at_ms=each.created_at_ms,
+            )
+        return page
+
     @rpc(to(*PROVISIONERS, when=safe_remotes), VOLUME)
     async def UpdateSchedules(self, request: pb.UpdateSchedulesRequest, _: Any) -> meta_pb2.Volume:
         check_reference(request.name, request.volume_id)
@@ -190,6 +230,32 @@ def _check_loss(command: UpdateSchedules, state: MetaState) -> None:
     check_loss(*sentences)
 
 
+def _offer_ids(state: MetaState, project: str, name: str) -> list[int]:
+    """The snapshots that may be on offer, sorted."""
+    index = state.snapshots
+    if name:
+        return [index.named(name)]
+    if project:
+        return sorted(
+            {i for key in (project, ALL_PROJECTS) for i in index.find(By.OFFERED_TO, key)}
+        )
+    return sorted(set(index.under(By.OFFERED_TO)))
+
+
+def _is_listed_offer(state: MetaState, snapshot: Volume, project: str) -> bool:
+    if facts_of(snapshot).damaged:
+        return False
+    if project:
+        return name_prefix(snapshot.name) != project and offers.is_offered(state, snapshot, project)
+    return is_visible(state, snapshot.volume_id) and bool(_receivers(state, snapshot))
+
+
+def _receivers(state: MetaState, snapshot: Volume) -> list[str]:
+    """A limited key also sees the void offers, or it would learn which projects exist."""
+    made = facts_of(snapshot).offers
+    return [each.project for each in made if is_limited() or offers.is_valid(state, each)]
+
+
 def check_named(name: str, snapshot_id: int) -> None:
     if not name and not snapshot_id:
         raise InvalidError("The request names no snapshot.")
@@ -235,5 +301,6 @@ def snapshot_message(state: MetaState, snapshot: Volume, freed_bytes: int | None
         nonce=facts.nonce,
         lost_at_ms=snapshot.loss_mark,
         freed_bytes=freed_bytes,
+        offered_to=_receivers(state, snapshot),
         volume_uuid=volume_uuid(state.cluster.cluster_id, facts.volume_id),
     )

@@ -105,6 +105,7 @@ class Origin:
     version: str = ""  # as in Content
     format: str = ""  # of an image, as in Content
     repository: str = ""  # the name under which a restore has used the repository
+    receiver: str = ""  # the project to which `source` was offered; its keys learn that name
 
 
 @since(LOG_0_7, "origin", "trash_name", "lost_at_ms")

@@ -20,7 +20,8 @@ ROOT = typer.main.get_command(app)
 OTHER_WORDS = """
     acknowledge-loss adopt allow attachments check demote diff disallow drain flatten grow headroom
     label list maintenance move pause promote qos recover rename repair resize resume resync retry
-    rollback run schedules sector-size show sync trace undrain update verify wait
+    offer offers rollback run schedules sector-size show sync trace undrain update verify wait
+    withdraw
 """
 # Nouns of diagnosis, and of servers and their disks, whose commands change hosts step by step.
 OTHER_NOUNS = "bench chunkserver disk feature host internal metaserver node scrub security store"

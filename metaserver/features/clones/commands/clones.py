@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 
 from curve_py.base.command_text import command_text
 from curve_py.base.types import CHUNK_BYTES
-from metaserver.domain import fates, mirrors, quotas, schedules
+from metaserver.domain import fates, mirrors, offers, quotas, schedules
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.data_loss import inherited_loss
 from metaserver.domain.event_texts import Text, volume_name
@@ -65,7 +65,7 @@ class CloneVolume(Command[Volume]):
     labels: tuple[tuple[str, str], ...] = ()  # sorted
     schedules: tuple[Schedule, ...] = ()
     base_id: int = 0  # if the source is a volume: the hidden snapshot that was taken for this clone
-    pool_name: str = ""  # empty: the source's
+    pool_name: str = ""  # empty: the source's, or else the first that its project may use
 
 
 def _cloned(state: MetaState, command: CloneVolume) -> Text:
@@ -73,7 +73,12 @@ def _cloned(state: MetaState, command: CloneVolume) -> Text:
     return Text("volume.clone", command.name, f"of {source}")
 
 
-CLONED = Touches(names=("source_name", "name"), ids=("source_id",), pool="pool_name")
+CLONED = Touches(
+    names=("source_name", "name"),
+    ids=("source_id",),
+    pool="pool_name",
+    offered=("source_name", "source_id"),
+)
 
 
 @handles(CloneVolume, CLONED, fates.NAMES, _cloned)
@@ -85,6 +90,7 @@ def clone_volume(state: MetaState, command: CloneVolume) -> Volume:
     origin = None
     if state.log_version >= LOG_0_7:
         origin = Origin(OriginKind.CLONE, source.name, source.pool_id, source.volume_id)
+        origin = replace(origin, receiver=offers.receiver_of(state, source, command.name))
     source = mirrors.shown_instead(state, source)
     check_intact(source)
     command = replace(command, labels=labels_of_copy(state, source, command.labels))
@@ -100,6 +106,8 @@ def clone_volume(state: MetaState, command: CloneVolume) -> Volume:
                 "Leave the size out, or give a larger one.",
             )
     pool = state.pools[source.pool_id]
+    if not command.pool_name and state.projects:
+        command = replace(command, pool_name=offers.pool_of_clone(state, source, command.name))
     if command.pool_name == pool.name and state.log_version >= LOG_0_6:
         command = replace(command, pool_name="")
     if not command.pool_name:  # create_volume checks another pool

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 
 from curve_py.base.command_text import command_text
 from curve_py.base.types import POLICY_MARK
-from metaserver.domain import fates, mirrors, policies, pool_moves, schedules, transfers
+from metaserver.domain import fates, mirrors, offers, policies, pool_moves, schedules, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.data_loss import inherited_loss
 from metaserver.domain.event_texts import Text, joined, volume_name
@@ -38,7 +38,7 @@ from metaserver.features.snapshots.chains import (
     layers_max,
 )
 from metaserver.features.snapshots.records import COPY_HOLDER, Schedule, Snapshot, SnapshotsTaken
-from metaserver.features.transfers.records import TransferState
+from metaserver.features.transfers.records import Transfer, TransferState
 from metaserver.features.volumes.commands.lifecycle import new_relative
 from metaserver.features.volumes.records import (
     Deleted,
@@ -345,7 +345,7 @@ class DeleteSnapshot(Command[Deleted]):
 def delete_snapshot(state: MetaState, command: DeleteSnapshot) -> Deleted:
     snapshot = need_snapshot(state, command.name, command.snapshot_id)
     mirrors.check_not_needed(state, snapshot)
-    for transfer in state.transfers.of(snapshot.volume_id):
+    for transfer in _own_transfers(state, snapshot):
         if transfer.move:
             raise RefusedError(
                 Reason.CONFLICT,
@@ -371,9 +371,14 @@ def delete_snapshot(state: MetaState, command: DeleteSnapshot) -> Deleted:
     return Deleted(snapshot.volume_id)
 
 
+def _own_transfers(state: MetaState, snapshot: Volume) -> list[Transfer]:
+    foreign = {each.transfer_id for each in offers.foreign_loads(state, snapshot)}
+    return [t for t in state.transfers.of(snapshot.volume_id) if t.transfer_id not in foreign]
+
+
 def _user_of(state: MetaState, snapshot: Volume) -> tuple[str, str] | None:
     """How the snapshot is in use and how to end that, or None. Copiers and mirrors do not count."""
-    for transfer in state.transfers.of(snapshot.volume_id):
+    for transfer in _own_transfers(state, snapshot):
         if transfer.is_active or transfer.base_id or transfer.move:
             remedy = command_text(
                 "Wait for it, or run `curve task cancel {}`", transfer.transfer_id
@@ -386,7 +391,7 @@ def _user_of(state: MetaState, snapshot: Volume) -> tuple[str, str] | None:
     if snapshot.volume_id in state.exports:
         remedy = command_text("End the export with `curve gateway unexport {}`", snapshot.name)
         return "exported on NVMe/TCP gateways", remedy
-    ignored = {COPY_HOLDER}
+    ignored = {COPY_HOLDER, *(each.holder for each in offers.foreign_loads(state, snapshot))}
     move = state.transfers.moves.get(facts_of(snapshot).volume_id)
     if move and state.log_version >= LOG_0_7:  # its worker only measures this one, or has died
         ignored.add(move.holder)
@@ -416,7 +421,10 @@ def discard_hidden(state: MetaState, command: DiscardHidden) -> Done:
 
 def _remove(state: MetaState, volume: Volume) -> None:
     """The image copies of a deleted snapshot are left to the leader, which discards them."""
-    remove_volume(state, volume)
+    if loads := offers.foreign_loads(state, volume):
+        _hide(state, volume.volume_id, {each.holder for each in loads})
+    else:
+        remove_volume(state, volume)
     for transfer in state.transfers.of(volume.volume_id):
         if not transfer.base_id:  # the leader ends a load, once its readers are fenced
             ended_at_ms = transfer.ended_at_ms or transfer.started_at_ms
@@ -426,6 +434,23 @@ def _remove(state: MetaState, volume: Volume) -> None:
         others = tuple(a for a in original.attachments if a.holder != COPY_HOLDER)
         original = replace(original, version=state.next_version())
         state.put_volume(without_attachments(original, others))
+
+
+def _hide(state: MetaState, snapshot_id: int, readers: set[str]) -> None:
+    """Deletes a snapshot for all but these readers. The leader discards it after their tasks."""
+    if snapshot_id in state.exports:
+        end_export(state, snapshot_id)
+    snapshot = state.volumes[snapshot_id]
+    hidden = replace(
+        snapshot,
+        name=f"{snapshot.name.partition('@')[0]}@.{snapshot_id}",
+        hidden=True,
+        snapshot=replace(facts_of(snapshot), offers=(), group="", schedule=""),
+        publications=(),
+        version=state.next_version(),
+    )
+    staying = tuple(each for each in hidden.attachments if each.holder in readers)
+    state.put_volume(without_attachments(hidden, staying))
 
 
 @since(LOG_0_2)

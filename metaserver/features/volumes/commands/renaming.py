@@ -10,12 +10,12 @@ from dataclasses import dataclass, replace
 from typing import NoReturn
 
 from curve_py.base.command_text import command_text
-from metaserver.domain import fates, mirrors, owner_changes
+from metaserver.domain import fates, mirrors, offers, owner_changes
 from metaserver.domain.command import Command, handles
 from metaserver.domain.fencing import without_attachments
 from metaserver.domain.limits import check_name
 from metaserver.domain.log_version import LOG_0_2, since
-from metaserver.domain.projects import changes_owner
+from metaserver.domain.projects import changes_owner, project_of
 from metaserver.domain.results import Reason, RefusedError, refuse_invalid
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
@@ -84,11 +84,13 @@ def put_renamed(state: MetaState, volume: Volume, name: str) -> Volume:
         state.put_transfer(replace(task, name=name))
     for volume_id, new_name in names.items():
         record = state.volumes[volume_id]
+        if record.snapshot and is_transfer:
+            record = replace(record, snapshot=replace(record.snapshot, offers=()))
         state.put_volume(replace(record, name=new_name, version=state.next_version()))
         for clone_id in list(state.snapshots.find(By.SOURCE, volume_id)):
             clone = state.volumes[clone_id]
-            # The clones of the earlier owner do not learn the new owner's names.
-            if not (is_transfer and changes_owner(state, clone.name, name)):
+            # The clone of another project keeps the name that this project knows.
+            if project_of(state, clone.name) in (None, project_of(state, new_name)):
                 state.put_volume(replace(clone, source_name=new_name))
     return state.volumes[volume.volume_id]
 
@@ -103,8 +105,9 @@ def _new_names(state: MetaState, volume: Volume, name: str) -> dict[int, str]:
 
 def _check_unused(state: MetaState, record: Volume) -> None:
     state.check_not_exported(record)
+    foreign = {each.holder for each in offers.foreign_loads(state, record)}  # they use its id
     for transfer in state.transfers.of(record.volume_id):
-        if transfer.kind is TransferKind.FLATTEN:
+        if transfer.kind is TransferKind.FLATTEN or transfer.holder in foreign:
             continue
         remedy = "Wait for that task, or end it. See: curve task list"
         _refuse(record, f"in use by {transfer.holder}", remedy)
@@ -116,7 +119,11 @@ def _check_unused(state: MetaState, record: Volume) -> None:
     if share and share.clients:
         node_id = share.clients[0].node_id
         _refuse(record, f"published to node {node_id}", "Stop the Pods that use it.")
-    users = (each for each in record.attachments if not mirrors.is_worker(each.holder))
+    users = (
+        each
+        for each in record.attachments
+        if not (mirrors.is_worker(each.holder) or each.holder in foreign)
+    )
     if user := record.stray_attachment() if share else next(users, None):
         remedy = (
             "Wait for that copy"

@@ -5,11 +5,14 @@ _READING_GROUPS = {"bench", "store", "node", "internal"}  # a benchmark removes 
 _READING = {
     *("health", "protection", "events", "top", "dashboard", "diagnostics", "security ca"),
     *("volume attachments", "volume check", "volume trace", "snapshot diff", "snapshot schedules"),
-    "task wait",
+    *("task wait", "snapshot offers"),
 }
 
 # The test, below tests/, that compares the reports of these commands with what they have done.
 TESTS = {
+    "cluster/test_offers.py::test_a_receiver_clones_an_image_and_does_nothing_else": [
+        *("snapshot offer", "snapshot withdraw"),
+    ],
     "cluster/test_data_loss.py::test_a_host_is_given_up_and_the_team_learns_what_it_has_lost": [
         "volume acknowledge-loss"
     ],

@@ -139,6 +139,9 @@ async def volumes(rpc, rest, url):
         await rest(f"GET /{path}", volume="v")
     await rest("POST /snapshots", "", {"name": "v@a"})
     await rest("POST /snapshots/{name}/clone", "v@a", {"name": "c"})
+    await rest("POST /snapshots/{name}/offer", "v@a", {"projects": ["*"]})
+    assert (await rest("GET /offers"))["offers"]
+    await rest("POST /snapshots/{name}/withdraw", "v@a", {"projects": ["*"]})
     await rest("POST /volumes/{name}/clone", "c", {"name": "d"})
     await rest("POST /snapshots/{name}/rollback", "v@a")
     await rest("POST /volumes/{name}/rename", "v", {"name": "w"})
