@@ -7,8 +7,6 @@ belong to the asyncio loop, and raise CsiError and CurveError.
 
 from __future__ import annotations
 
-from collections.abc import Container
-
 from csi_driver.failures import invalid
 from csi_driver.pools import DEFAULT_POOL
 from curve_py.base.command_text import command_text
@@ -16,6 +14,7 @@ from curve_py.base.types import name_prefix
 from curve_py.client.core.calls import run_async
 from curve_py.client.projects import operations
 from curve_py.errors import ForbiddenError, NotFoundError, UnsupportedError
+from curve_py.proto.snapshot_pb2 import ListOffersRequest
 from curve_py.records.projects import ProjectInfo
 from curve_py.service.meta_client import AsyncMetaClient
 
@@ -61,11 +60,11 @@ def provisionable_bytes(project: ProjectInfo) -> int | None:
 
 
 async def check_may_copy(
-    client: AsyncMetaClient, source_name: str, project: str, offered_to: Container[str] = ()
+    client: AsyncMetaClient, source_name: str, project: str, snapshot_id: int = 0
 ) -> None:
     """A source that no project owns may enter one, because a claim's volume cannot be renamed."""
     owner = name_prefix(source_name)
-    if owner in ("", project) or (project and project in offered_to):
+    if owner in ("", project):
         return
     try:
         await run_async(client, operations.get(owner))
@@ -73,6 +72,12 @@ async def check_may_copy(
         return
     except ForbiddenError:  # the driver's key is limited, and the metaservers judge by that
         return
+    if project and snapshot_id:
+        request = ListOffersRequest(project=project, after_id=snapshot_id - 1, limit=1)
+        if any(
+            each.id == snapshot_id for each in (await client.call("ListOffers", request)).offers
+        ):
+            return
     offer = ", or clone a snapshot that `curve snapshot offer` has offered" if project else ""
     raise invalid(
         "The source belongs to a project that the StorageClass does not name. Use a class of the "

@@ -161,7 +161,8 @@ class Controller(SnapshotController):
             sources.check_copy(wanted, backup.name, is_encrypted)
             await loads.create(self._client, name, wanted, load)
             return wanted
-        await projects.check_may_copy(self._client, source.name, project)
+        snapshot_id = source.id if source.is_snapshot else 0
+        await projects.check_may_copy(self._client, source.name, project, snapshot_id)
         wanted = request_like(source)
         sources.check_copy(wanted, source.name, is_encrypted)
         await clones.create_clone(self._client, name, wanted, source)

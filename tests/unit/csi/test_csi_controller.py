@@ -505,6 +505,15 @@ async def test_the_data_of_a_project_stays_in_its_classes(
         await create(controller, f"c{number}", parameters=shop, volume_content_source=source)
     assert set(await pools_by_volume(cluster)) == {"old", "shop.own", "shop.c0", "shop.c1"}
 
+    offer = snapshot_pb2.UpdateOffersRequest(name="shop.own@s", projects=["lab"])
+    await cluster.call("UpdateOffers", offer)
+    lab = {"project": "lab"}
+    await create(controller, "copy", parameters=lab, volume_content_source=sources[1])
+    assert "lab.copy" in await pools_by_volume(cluster)
+    for other, source in ((lab, sources[0]), ({}, sources[1])):
+        with pytest.raises(CsiError, match="belongs to a project"):
+            await create(controller, "leak", parameters=other, volume_content_source=source)
+
 
 async def test_the_capacity_is_what_the_quotas_of_the_project_leave(
     cluster: Cluster, controller: Controller
