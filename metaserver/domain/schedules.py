@@ -18,7 +18,7 @@ from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.transfers.records import Remote
-from metaserver.features.volumes.records import Volume
+from metaserver.features.volumes.records import Volume, facts_of
 
 NAME_CHARACTERS_MAX = 64
 _CLOCK_SKEW_MS = 300_000
@@ -161,3 +161,16 @@ def expired(state: MetaState, volume: Volume, schedule: Schedule) -> Iterable[Vo
             yield snapshot
         if not facts.damaged:
             intact_count += 1
+
+
+def snapshots_by(state: MetaState, volume_id: int, schedule: Schedule) -> list[Volume]:
+    """The oldest first."""
+    taken = (state.volumes[i] for i in state.snapshots.find(By.VOLUME_ID, volume_id))
+    own = [each for each in taken if facts_of(each).schedule == schedule.name]
+    return sorted(own, key=lambda each: facts_of(each).serial)
+
+
+def is_outlived(schedule: Schedule, snapshot: Volume, now_ms: int) -> bool:
+    """Whether the present run would displace the snapshot if all runs since it had succeeded."""
+    every_ms = 1000 * schedule.every_seconds
+    return now_ms - snapshot.created_at_ms >= schedule.keep * every_ms - every_ms // 2

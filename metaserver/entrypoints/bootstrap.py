@@ -71,7 +71,10 @@ from metaserver.features.pool_moves.rpc import PoolMoveCalls
 from metaserver.features.pools.duties import Forming, Pools
 from metaserver.features.pools.headroom import Headroom
 from metaserver.features.pools.rpc import PoolCalls
+from metaserver.features.projects.metrics import QuotaMetrics
 from metaserver.features.projects.rpc import ProjectCalls
+from metaserver.features.projects.usage import UsageMeter
+from metaserver.features.projects.used_quota import UsedQuotas
 from metaserver.features.repairs.rpc import RepairCalls
 from metaserver.features.replicas.consent import give_up_history
 from metaserver.features.replicas.demand import DemandSampler
@@ -233,6 +236,9 @@ def assemble(
     restore = MetadataRestore(replicator, surveyor, copies, security, listed)
     copy_keeper = CopyKeeper(replicator, health, gateway, credential.secret)
     activity = ActivityMeter(replicator, health, gateway.take_io_counters)
+    usage = UsageMeter(replicator, health, gateway, activity.of_all)
+    quota_metrics = QuotaMetrics(replicator, usage)
+    replicator.admit = UsedQuotas(replicator, usage).admit
     pool_moves = PoolMoves(meta, orders, taker, activity.load_of)
     cluster_metrics = ClusterMetrics(replicator, health, recovery.journal)
     ask_statuses = partial(log_version.ask_statuses, listed.members, credential)
@@ -258,6 +264,8 @@ def assemble(
         *basic_duties(replicator, gateway, health),
         Silences(replicator, health).note,
         trash.run,
+        usage.run,
+        quota_metrics.while_leading,
         marks.commit,
         *recovery.all(),
         sampler.run,
@@ -318,6 +326,7 @@ def assemble(
         devices,
         settings.recovery.limits,
         copy_trouble=copy_keeper.trouble,
+        near_quotas=usage.near_quotas,
     )
     calls = [
         VolumeCalls(*base, shares.check_unmounted, clocks),
@@ -331,7 +340,7 @@ def assemble(
         SnapshotCalls(*base, taker, orders),
         RepairCalls(*base, taker),
         RepositoryCalls(*base),
-        ProjectCalls(*base),
+        ProjectCalls(*base, usage),
         BackupCalls(*base, tasks, notes),
         CloneCalls(*base, clones, shares, notes, admission),
         MirrorCalls(*base, sightings, taker, shares),
@@ -365,6 +374,7 @@ def assemble(
         MirrorMetrics(replicator, sightings),
         TransferMetrics(replicator, workers, notes, cluster_metrics),
         health_metrics,
+        quota_metrics,
     ]
     servicer: Servicer = Servicer(replicator, [*calls, exports, tasks, keys, status, verdicts])
     services = node, replicator, meta, recovery, security, gateway, child_worker

@@ -106,6 +106,8 @@ class Replicator:
         self.duties: Sequence[Duty] = ()
         # A new leader repeats this until it succeeds, and serves only then.
         self.prepare: Duty | None = None
+        # Raises CurveError for a command that must not be proposed, by what only the leader knows.
+        self.admit: Callable[[Command[object]], Awaitable[None]] | None = None
         self._unprepared: ConflictError | None = None
         # If set, an empty state is to be restored and not founded. It is called once that is done.
         self.on_restored: Callable[[], None] | None = None
@@ -231,6 +233,9 @@ class Replicator:
                 "The cluster cannot do this before its upgrade is complete.",
                 "Complete it, as docs/guides/upgrading.md describes.",
             )
+        if self.admit and command.request_id not in self.state.remembered:
+            await self.admit(command)
+            self.require_leader()
         if command.request_id and command.request_id in self.state.remembered:
             # This changes nothing: the command is answered from memory.
             result = machine.execute(self.state, command)

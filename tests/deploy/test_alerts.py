@@ -157,6 +157,7 @@ CASES = {
         [held("curve_pool_fill_ratio", "0.1+0.001", **POOL)],
     ),
     "CurvePoolNearlyFull": of_finding("pool_nearly_full", 5, pool="p"),
+    "CurveQuotaReached": of_finding("quota_reached", 5, subject="p"),
     "CurvePoolFull": of_finding("pool_full", 2, pool="p"),
     "CurveFenceSpaceLow": (15, HERE, fences(86), fences(84)),
     "CurveMemoryLow": of_finding("memory_low", 5),

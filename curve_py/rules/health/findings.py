@@ -211,6 +211,11 @@ CODES: dict[str, tuple[Severity, str]] = {
         f"The volumes' sizes have reached {NEARLY_FULL_PERCENT} % of the pool's quota or of its "
         "limit of overcommitment.",
     ),
+    "quota_near": (_WARN, f"A project or pool has used {NEARLY_FULL_PERCENT} % of a quota."),
+    "quota_reached": (
+        _WARN,
+        "A project or pool has reached its quota of used space, and gets no new volume or snapshot.",
+    ),
     "limit_near": (_WARN, "A count, such as that of a volume's snapshots, is near its limit."),
     "corruption_found": (_WARN, "Scrub or a read has found corrupt or unreadable data on a store."),
     "replicas_differ": (_WARN, "Scrub has found replicas that differ despite valid checksums."),

@@ -38,7 +38,7 @@ def check_movable(state: MetaState, volume: Volume, pool: Pool) -> None:
         if schedule.backup and schedule.backup.repository and not schedule.policy:
             named = repositories.need_repository(state, schedule.backup.repository)
             repositories.check_pools(named, [pool.name])
-    quotas.check_fits(state, pool, volume.size_bytes)
+    quotas.admit(state, quotas.Addition(volume.name, pool, volume.size_bytes, present=volume))
 
 
 def _lasting(state: MetaState, volume: Volume, pool: Pool) -> Iterator[tuple[str, str]]:

@@ -16,12 +16,15 @@ from metaserver.domain.state import MetaState
 from metaserver.domain.touches import PROJECT
 from metaserver.features.projects import commands
 from metaserver.features.projects.records import Project, ProjectSettings
+from metaserver.features.projects.usage import Count, Io, UsageMeter, uses_of
 from metaserver.service.acting_key import visible_projects
 from metaserver.service.passes import in_slices
 
 
 @dataclass
 class ProjectCalls(Calls):
+    _usage: UsageMeter
+
     @rpc(CLUSTER_ADMINS, PROJECT)
     async def PutProject(self, request: pb.PutProjectRequest, _: Any) -> pb.Project:
         request_id = request_id_of(request.header)
@@ -36,7 +39,7 @@ class ProjectCalls(Calls):
             request.adopt,
         )
         await self._meta.change(command)
-        return _message(self._state, need_project(self._state, request.name))
+        return _message(self._state, need_project(self._state, request.name), self._usage.last, {})
 
     @rpc(CLUSTER_ADMINS, PROJECT)
     async def DeleteProject(self, request: pb.ProjectRequest, _: Any) -> Empty:
@@ -46,20 +49,22 @@ class ProjectCalls(Calls):
     @rpc(VIEWERS, PROJECT)
     async def GetProject(self, request: pb.ProjectRequest, _: Any) -> pb.Project:
         state = await self._replicator.read_barrier()
-        return _message(state, need_project(state, request.name))
+        project = need_project(state, request.name)
+        return _message(state, project, *await self._usage.read())
 
     @rpc(VIEWERS)
     async def ListProjects(self, request: pb.ListProjectsRequest, _: Any) -> pb.ProjectList:
         state = await self._replicator.read_barrier()
         found = sorted(visible_projects(state), key=lambda each: each.name)
-        return pb.ProjectList(projects=[_message(state, each) async for each in in_slices(found)])
+        if not found:
+            return pb.ProjectList()
+        count, io = await self._usage.read()
+        listed = [_message(state, each, count, io) async for each in in_slices(found)]
+        return pb.ProjectList(projects=listed)
 
 
-def _message(state: MetaState, project: Project) -> pb.Project:
+def _message(state: MetaState, project: Project, count: Count | None, io: Io) -> pb.Project:
     settings = asdict(project.settings) | {"pools": pb.PoolNames(names=project.settings.pools)}
     message = pb.Project(name=project.name, created_at_ms=project.created_at_ms, settings=settings)
-    for pool in sorted(state.pools.values(), key=lambda each: each.name):
-        if count := state.prefix_counts[project.name, pool.pool_id]:
-            provisioned = state.prefix_bytes[project.name, pool.pool_id]
-            message.use.add(pool_name=pool.name, volume_count=count, provisioned_bytes=provisioned)
+    message.use.extend(uses_of(state, project, count, io))
     return message

@@ -8,6 +8,9 @@ A policy cuts the volumes of one host as a group (host_groups.py). A member that
 fails, and the others are cut without it. Once it can be cut again, the whole group is, so that its
 newest snapshots show one moment. That happens once per run at most, because each snapshot displaces
 an older one. A member whose cut keeps failing is tried alone, where it pauses no other's writes.
+
+Retention goes on while a quota refuses the runs, because the schedule's own snapshots may fill that
+quota. Each interval then displaces one old snapshot, but never the newest or the base of backups.
 Thread: the asyncio loop.
 """
 
@@ -27,13 +30,20 @@ from curve_py.base.backoff import jittered
 from curve_py.base.types import POLICY_MARK
 from curve_py.errors import BusyError, CurveError, CurveTimeoutError, NotLeaderError
 from metaserver.domain.policies import is_in_force
+from metaserver.domain.quotas import UsedQuotaError
 from metaserver.domain.results import RefusedError
-from metaserver.domain.schedules import must_run
+from metaserver.domain.schedules import is_outlived, must_run, snapshots_by
 from metaserver.features.snapshots.commands.schedules import NoteScheduleFailure
-from metaserver.features.snapshots.commands.snapshots import BeginSnapshots, NewSnapshot, volumes_of
+from metaserver.features.snapshots.commands.snapshots import (
+    BeginSnapshots,
+    DeleteSnapshot,
+    NewSnapshot,
+    volumes_of,
+)
 from metaserver.features.snapshots.host_groups import HostGroups
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.snapshots.taking import Holdup, VolumeSnapshots
+from metaserver.features.volumes.records import Deleted, facts_of
 from metaserver.service.attention import Attention
 from metaserver.service.metaserver import error_of
 from metaserver.service.passes import Pace, in_slices, on_change, repeat
@@ -53,6 +63,7 @@ _Run = tuple[int, str]  # a volume's id, and the name of its schedule
 class _Setback(NamedTuple):
     failures: dict[int, CurveError]  # by volume; the others may succeed without these
     is_of_cut: bool
+    is_of_quota: bool = False
 
 
 class _Agenda:
@@ -66,6 +77,7 @@ class _Agenda:
         self.groups = HostGroups()
         self.running: set[_Run] = set()
         self.apart: set[_Run] = set()  # left out of their groups until they have succeeded
+        self.displacing: set[_Run] = set()  # refused, and have deleted a snapshot in this interval
         self._replicator = replicator
         self._queued: set[_Run] = set()
         self._resting: Counter[_Run] = Counter()  # the pauses that have not ended
@@ -182,6 +194,10 @@ class Schedules:
                 for i in setback.failures:
                     agenda.rest(i, name, min(group[i].every_seconds, _RETRY_SECONDS_MAX))
                 await asyncio.gather(*(self._note(i, name, e) for i, e in setback.failures.items()))
+                if setback.is_of_quota:
+                    await asyncio.gather(
+                        *(self._displace(agenda, i, name) for i in setback.failures)
+                    )
                 due = [i for i in due if i not in setback.failures]
             agenda.apart.difference_update((i, name) for i in due)
 
@@ -219,6 +235,8 @@ class Schedules:
         return BeginSnapshots(0, 0, new, schedule=name)
 
     def _setback(self, wanted: BeginSnapshots, error: CurveError, holdup: Holdup) -> _Setback:
+        if isinstance(error, UsedQuotaError):
+            return _Setback(dict(error.by_volume), is_of_cut=False, is_of_quota=True)
         state, failures = self._replicator.state, {}
         for new in wanted.snapshots:
             try:
@@ -230,6 +248,26 @@ class Schedules:
         ids = [new.volume_id for new in wanted.snapshots]
         culprits = holdup.culprits(state, (state.volumes[each] for each in ids))
         return _Setback(dict.fromkeys(culprits or ids, error), holdup.has_paused_writes)
+
+    async def _displace(self, agenda: _Agenda, volume_id: int, name: str) -> None:
+        """Deletes the oldest snapshot that the refused run would have displaced and no one uses."""
+        state, schedule = self._replicator.state, self._schedule(volume_id, name)
+        if schedule is None or (run := (volume_id, name)) in agenda.displacing:
+            return
+        own = snapshots_by(state, volume_id, schedule)
+        intact = [each for each in own if not facts_of(each).damaged]
+        kept_ids = {schedule.backed_up_id, *(each.volume_id for each in intact[-1:])}
+        for old in own:
+            if old.volume_id in kept_ids or not is_outlived(schedule, old, clock.now_ms()):
+                continue
+            reason = f"The schedule '{name}' keeps it no longer."
+            with contextlib.suppress(CurveError):
+                command = DeleteSnapshot(b"", "", old.volume_id, force=False)
+                if isinstance(await self._replicator.submit(command, reason), Deleted):
+                    agenda.displacing.add(run)
+                    loop = asyncio.get_running_loop()
+                    loop.call_later(schedule.every_seconds, agenda.displacing.discard, run)
+                    return
 
     async def _note(self, volume_id: int, name: str, error: CurveError) -> None:
         schedule, failure = (

@@ -71,6 +71,11 @@ class ActivityMeter:
         volumes = list(islice(_with_names(state, measured), limit))
         return pb.Activity(at_ms=last.at_ms, total=sums.total, volumes=volumes, stores=sums.stores)
 
+    async def of_all(self) -> Sequence[pb.VolumeActivity]:
+        """The busy records by their data ids, whatever the acting key may see."""
+        await self.get((), 0)
+        return self._last.volumes
+
     async def load_of(self, volume_id: int) -> float:
         """The mean number of its requests that are in the stores."""
         rates = (each.rates for each in (await self.get([volume_id], 1)).volumes)

@@ -117,6 +117,7 @@ class StatusCalls(Calls):
     crowding: Callable[[], Crowding | None] = lambda: None  # likewise
     space: Callable[[], FileSystemSpace | None] = lambda: None  # likewise
     copy_trouble: Callable[[], str] = lambda: ""
+    near_quotas: Callable[[], list[pb.NearLimit]] = list
 
     @rpc(ALL, on_followers=True)
     async def GetNodeStatus(self, request: pb.GetNodeStatusRequest, _: Any) -> pb.NodeStatus:
@@ -183,7 +184,7 @@ class StatusCalls(Calls):
             ],
             snapshots=snapshot_summary(state),
             transfers=_transfer_summary(state, self._workers, self._backup_notes.shown()),
-            near_limits=near_limits(state, self._chains, _TROUBLES_MAX),
+            near_limits=[*near_limits(state, self._chains, _TROUBLES_MAX), *self.near_quotas()],
             share_count=len(visible_among(state, state.shares)),
             gateway_count=len(state.gateways),
             export_count=len(visible_among(state, state.exports)),

@@ -54,7 +54,7 @@ def restore_volume(state: MetaState, command: RestoreVolume) -> Volume:
             f"There is a volume '{name}' already.",
             "Restore the deleted one under another name, with --as NAME.",
         )
-    quotas.check_fits(state, state.pools[volume.pool_id], volume.size_bytes)
+    quotas.admit(state, quotas.Addition(name, state.pools[volume.pool_id], volume.size_bytes))
     if share := state.trash[volume.volume_id].share:
         shares.reinstate(state, share)  # the last step that can refuse
     # A schedule that is overdue would at once delete snapshots that the operator may have come for.

@@ -12,6 +12,7 @@ from curve_py.service.metric_spec import MetricSpec
 from metaserver.entrypoints import metrics as metaserver
 from metaserver.features.gateways import metrics as gateway_metrics
 from metaserver.features.mirrors import metrics as mirror_metrics
+from metaserver.features.projects import metrics as quota_metrics
 from metaserver.features.shares import metrics as share_metrics
 from metaserver.features.status import cluster_metrics, health_metrics, transfer_metrics
 from metaserver.features.status import volume_metrics as each_volume
@@ -27,6 +28,7 @@ _METRICS = {
         *gateway_metrics.METRICS,
         *transfer_metrics.METRICS,
         *mirror_metrics.METRICS,
+        *quota_metrics.METRICS,
         *each_volume.METRICS,
     ),
     "volume": volume_metrics.METRICS,

@@ -34,7 +34,7 @@ groups:
             code!~"chunkserver_failed|chunkserver_gone|chunkserver_maintenance|copysets_at_risk",
             code!~"copysets_degraded|corruption_found|disk_slow|export_cannot_move",
             code!~"failure_domain_shared|gateway_down|link_bad|memory_low|mirror_lagging",
-            code!~"mirror_split|mirror_stopped|pool_nearly_full|recovery_stalled",
+            code!~"mirror_split|mirror_stopped|pool_nearly_full|quota_reached|recovery_stalled",
             code!~"replicas_differ|scrub_overdue|share_nearly_full|shares_cannot_move"}[90s]))
           unless on (job, code, subject) (
             label_replace(
@@ -242,6 +242,17 @@ groups:
           summary: A store of pool {{ $labels.pool }} is nearly full.
           remedy: >-
             Add a chunkserver, or delete volumes or files (outside Kubernetes, then run fstrim).
+      - alert: CurveQuotaReached
+        expr: |-
+          max by (job, subject) (last_over_time(
+            curve_health_finding{job=~"curve.*", code="quota_reached"}[90s]))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            The project or pool {{ $labels.subject }} has reached its quota of used space, so its
+            snapshots are refused.
+          remedy: Delete snapshots or volumes, purge the trash, or raise the quota.
       - alert: CurvePoolFull
         expr: |-
           max by (job, pool) (label_replace(last_over_time(

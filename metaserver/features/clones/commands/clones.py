@@ -112,7 +112,7 @@ def clone_volume(state: MetaState, command: CloneVolume) -> Volume:
         command = replace(command, pool_name="")
     if not command.pool_name:  # create_volume checks another pool
         size_bytes = command.size_bytes or source.size_bytes
-        quotas.check_fits(state, pool, size_bytes)
+        quotas.admit(state, quotas.Addition(command.name, pool, size_bytes))
     snapshot = source if source.snapshot else _base_of(state, source, command.base_id)
     if command.pool_name or snapshot.pool_id != pool.pool_id:  # its volume may have moved since
         command = replace(command, pool_name=command.pool_name or pool.name)

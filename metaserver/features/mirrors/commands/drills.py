@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from dataclasses import dataclass
 
 from curve_py.base.types import SHARE_PORTS
@@ -49,16 +48,15 @@ def drill_mirror(state: MetaState, command: DrillMirror) -> MirrorCloned:
 
 def _check_all_fit(state: MetaState, sources: dict[str, Volume]) -> None:
     """A refused command changes nothing, so no clone may be refused after the first."""
-    sizes: Counter[int] = Counter()
+    additions = []
     for name, snapshot in sources.items():
         refuse_invalid(check_name(name, "volume"), "Give another --suffix.")
         check_intact(snapshot)
         if state.find_volume(name, 0):
             remedy = "Delete the clones of the last drill, or give another --suffix."
             raise RefusedError(Reason.EXISTS, f"There is a volume '{name}' already.", remedy)
-        sizes[snapshot.pool_id] += snapshot.size_bytes
-    for pool_id, size_bytes in sizes.items():
-        quotas.check_fits(state, state.pools[pool_id], size_bytes)
+        additions.append(quotas.Addition(name, state.pools[snapshot.pool_id], snapshot.size_bytes))
+    quotas.admit(state, *additions)
     share_count = sum(facts_of(each).share is not None for each in sources.values())
     if len(state.shares) + share_count > len(SHARE_PORTS):
         raise RefusedError(Reason.FULL, f"A cluster has at most {len(SHARE_PORTS)} shares.")

@@ -197,7 +197,7 @@ def _adjusted(state: MetaState, volume: Volume, wanted: CreateVolume) -> Volume:
     checked_bytes = round_to_sectors(wanted.size_bytes) if is_exact else wanted.size_bytes
     refuse_invalid(check_size(checked_bytes) or check_labels(wanted.labels))
     if more_bytes := max(0, wanted.size_bytes - volume.size_bytes):
-        quotas.check_fits(state, state.pools[volume.pool_id], more_bytes)
+        quotas.admit(state, quotas.growth(state, volume, more_bytes))
         state.postpone_if_busy(volume)
     return replace(
         without_attachments(volume, ()),

@@ -82,7 +82,7 @@ def create_volume(state: MetaState, command: CreateVolume) -> Volume:
                 "Make it once there are chunkservers: curve pool create {}", command.pool_name
             ),
         )
-    quotas.check_fits(state, pool, command.size_bytes)
+    quotas.admit(state, quotas.Addition(command.name, pool, command.size_bytes))
     volume_id = take_volume_id(state, pool.pool_id)
     volume = Volume(
         volume_id=volume_id,
@@ -187,7 +187,7 @@ def resize_volume(state: MetaState, command: ResizeVolume) -> Volume:
         raise PostponedError(0, f"The fence of volume '{volume.name}' has risen.")
     if command.size_bytes > volume.size_bytes:
         more_bytes = command.size_bytes - volume.size_bytes
-        quotas.check_fits(state, state.pools[volume.pool_id], more_bytes)
+        quotas.admit(state, quotas.growth(state, volume, more_bytes))
         state.postpone_if_busy(volume)
         volume = replace(volume, size_bytes=command.size_bytes, version=state.next_version())
         state.put_volume(volume)

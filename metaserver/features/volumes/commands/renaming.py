@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from typing import NoReturn
 
 from curve_py.base.command_text import command_text
-from metaserver.domain import fates, mirrors, offers, owner_changes
+from metaserver.domain import fates, mirrors, owner_changes, quotas
 from metaserver.domain.command import Command, handles
 from metaserver.domain.fencing import without_attachments
 from metaserver.domain.limits import check_name
@@ -49,6 +49,8 @@ def rename_volume(state: MetaState, command: RenameVolume) -> Volume:
         remedy = command_text("Clone it instead: curve volume clone {} NAME", volume.name)
         _refuse(volume, "managed by Kubernetes, which knows it by its name", remedy)
     check_new_name(state, volume, command.new_name)
+    pool = state.pools[volume.pool_id]
+    quotas.admit(state, quotas.Addition(command.new_name, pool, volume.size_bytes, present=volume))
     if share := state.shares.get(volume.volume_id):
         # The name is the path of the NFS export. With a new generation, the server starts again.
         volume = replace(without_attachments(volume, ()), publications=())

@@ -190,7 +190,7 @@ def _is_always_true(truth: Truth, finding: Finding) -> bool:
     *("checkpoint_full", "checkpoint_nearly_full", "limit_near", "pool_near_limit", "no_pool"),
     *("memory_low", "memory_too_small", "metaserver_crowded", "chunkserver_maintenance"),
     *("store_copy_on_write", "store_not_grown", "scrub_overdue", "replicas_differ"),
-    *("disk_shared", "failure_domain_shared", "replicas_misplaced"),
+    *("disk_shared", "failure_domain_shared", "replicas_misplaced", "quota_near", "quota_reached"),
 )
 def _no_fault_sets_it_up(truth: Truth, finding: Finding) -> bool:
     raise AssertionError(f"no fault of a story justifies {finding.code}: {finding.message}")

@@ -146,6 +146,8 @@ def troubled_volumes():
         status.device_troubles.add(kind=kind, node_id="n", volume_name="v", attachment_id=1)
     for kind in ("clone_snapshots", "layers", "gateways", "of a later version"):
         status.near_limits.add(kind=kind, subject="v", used=9, limit=10)
+    for kind in ("project:quota", "pool:volume-quota", "project:used-quota"):
+        status.near_limits.add(kind=kind, subject="p", used=10, limit=10)
     status.silent_exporters.add(volume_name="v", attachment_id=1)
     transfers = status.transfers
     for kind in ("load", "backup", "move"):
