@@ -214,7 +214,7 @@ CODES: dict[str, tuple[Severity, str]] = {
     "quota_near": (_WARN, f"A project or pool has used {NEARLY_FULL_PERCENT} % of a quota."),
     "quota_reached": (
         _WARN,
-        "A project or pool has reached its quota of used space, and gets no new volume or snapshot.",
+        "A project or pool has reached its quota of used space, so snapshots are refused.",
     ),
     "limit_near": (_WARN, "A count, such as that of a volume's snapshots, is near its limit."),
     "corruption_found": (_WARN, "Scrub or a read has found corrupt or unreadable data on a store."),

@@ -28,7 +28,7 @@ from metaserver.domain.state import MetaState
 from metaserver.features.pools.records import Pool
 from metaserver.features.projects.charges import Charges, charges_of, readers_of
 from metaserver.features.projects.records import Project
-from metaserver.features.space.counting import count_pool
+from metaserver.features.space.counting import PoolCount, count_pool
 from metaserver.service.acting_key import own_project, visible_pools, visible_projects
 from metaserver.service.health import Health
 from metaserver.service.passes import Pace, in_slices, repeat, until
@@ -43,6 +43,7 @@ _WAIT_SECONDS = 30.0  # for a count that is under way, and the next one
 _READ_SECONDS = 1.0  # less than a client waits for one try
 _READ_AGE_SECONDS = 1.0
 _LOOK_SECONDS = 0.005
+_HEARTBEAT_SECONDS = 1.2
 
 
 @dataclass(slots=True)
@@ -171,13 +172,13 @@ class UsageMeter:
     async def _measure(self, state: MetaState) -> Count | None:
         if not (pools := _counted_pools(state)):
             return None
-        count, heard = Count(clock.monotonic()), self._health.heard()
+        count = Count(clock.monotonic())
         count.provisioned.update(
             {each.pool_id: state.provisioned_bytes[each.pool_id] for each in pools}
         )
         for (prefix, _), size_bytes in state.prefix_bytes.items():
             count.provisioned[prefix] += size_bytes
-        found = await asyncio.gather(*(count_pool(state, heard, self._gateway, p) for p in pools))
+        found = await asyncio.gather(*(self._count_pool(state, each) for each in pools))
         count.is_complete = not any(each.uncounted for each in found)
         if not count.is_complete:
             try:
@@ -192,6 +193,14 @@ class UsageMeter:
             count.owners |= each.owners
         count.ended = clock.monotonic()
         return count
+
+    async def _count_pool(self, state: MetaState, pool: Pool) -> PoolCount:
+        """The copysets of a new pool can have data before a heartbeat has reported them."""
+        found = await count_pool(state, self._health.heard(), self._gateway, pool)
+        if None in found.uncounted.values() and state.volume_count(pool.pool_id):
+            await asyncio.sleep(_HEARTBEAT_SECONDS)
+            return await count_pool(state, self._health.heard(), self._gateway, pool)
+        return found
 
 
 def _counted_pools(state: MetaState) -> list[Pool]:

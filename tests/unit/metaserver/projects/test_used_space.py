@@ -5,9 +5,11 @@ from types import SimpleNamespace
 
 import pytest
 from harness.models.native import FakeStore
+from harness.models.snapshot_leader import Layers
 
 from curve_py.errors import NoSpaceError
 from curve_py.proto import meta_pb2, project_pb2, snapshot_pb2
+from metaserver.adapters.survey_gateway import GrpcSurveyGateway
 from metaserver.features.projects import usage
 
 MIB = 1 << 20
@@ -29,6 +31,9 @@ def stores(monkeypatch):
         yield 0, owners
 
     monkeypatch.setattr(FakeStore, "count_space", count_space)
+    layers = Layers(SimpleNamespace(ill=()))
+    for call in ("change_layers", "freed_bytes"):
+        monkeypatch.setattr(GrpcSurveyGateway, call, staticmethod(getattr(layers, call)))
     return stores
 
 
