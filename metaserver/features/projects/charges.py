@@ -1,8 +1,8 @@
 """Decides which project pays for the space that the stores have counted in one pool.
 
 A project pays for the layers that its volumes have written, for as long as it has such a volume, in
-the trash too, or a snapshot of it. A clone therefore costs only its own writes. Once only the layers
-that clones read are left of its source, each project with such a clone pays for them in full.
+the trash too, or a snapshot of it. A clone therefore costs only its own writes. Once only the
+layers that clones read are left of its source, each project with such a clone pays for all of them.
 The copy of a volume that is moving here counts only for the pool. Deleted data that the stores are
 still freeing counts for neither. Thread: the asyncio loop.
 """
