@@ -108,7 +108,7 @@ def admit(state: MetaState, *additions: Addition) -> None:
 
 def remedy(state: MetaState, tenant: Tenant, name: str, freeing: str) -> str:
     """A project's keys can raise no limit, and can free only their own part of a pool."""
-    raising = command_text(f"`curve {kind_of(tenant)} update {{}}`", tenant.name)
+    raising = command_text("`curve {} update {}`", kind_of(tenant), tenant.name)
     if project_of(state, name) is None:
         return f"{freeing}, or raise the limit with {raising}."
     if isinstance(tenant, Pool):

@@ -64,10 +64,11 @@ def _quota_finding(near: pb.NearLimit) -> Draft:
         if near.used >= near.limit:
             code = "quota_reached"
             use += ", so new volumes and snapshots are refused, also scheduled ones"
+    update = "`curve pool update`" if tenant == "pool" else "`curve project update`"
     return finding(
         code,
         near.subject,
         f"{tenant.capitalize()} '{near.subject}' {use}.",
         if_decided(f"some {unneeded} are not needed", investigate("delete them")),
-        otherwise(investigate(f"raise --{option} with `curve {tenant} update`")),
+        otherwise(investigate(f"raise --{option} with {update}")),
     )
