@@ -8,7 +8,7 @@ a part of the log's format (R16). Thread: the asyncio loop.
 from __future__ import annotations
 
 from curve_py.base.types import ALL_PROJECTS
-from metaserver.domain.projects import project_of
+from metaserver.domain.projects import changes_owner, project_of
 from metaserver.domain.state import MetaState
 from metaserver.features.snapshots.records import Offer
 from metaserver.features.transfers.records import Transfer
@@ -28,15 +28,10 @@ def is_offered(state: MetaState, record: Volume, project: str) -> bool:
     return any(is_valid(state, each) for each in offers)
 
 
-def have_same_owner(state: MetaState, name: str, other_name: str) -> bool:
-    """Whether one project owns both names, or no project owns either."""
-    return project_of(state, name) is project_of(state, other_name)
-
-
 def receiver_of(state: MetaState, source: Volume, clone_name: str) -> str:
     """The project of the clone, if it has the source through an offer."""
     project = project_of(state, clone_name)
-    if project is None or have_same_owner(state, source.name, clone_name):
+    if project is None or not changes_owner(state, source.name, clone_name):
         return ""
     return project.name if is_offered(state, source, project.name) else ""
 
@@ -54,4 +49,4 @@ def foreign_loads(state: MetaState, snapshot: Volume) -> list[Transfer]:
     if not (state.projects and snapshot.is_listed_snapshot):
         return []
     loads = (each for each in state.transfers.of(snapshot.volume_id) if each.base_id)
-    return [each for each in loads if not have_same_owner(state, each.name, snapshot.name)]
+    return [each for each in loads if changes_owner(state, each.name, snapshot.name)]

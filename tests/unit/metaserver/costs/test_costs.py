@@ -290,6 +290,14 @@ async def shares_and_exports(rpc, rest, url):
     await rpc("RemoveGateway", name="g")
 
 
+async def projects(rpc, rest, url):
+    await rest("POST /projects", "", {"name": "lab"})
+    await rest("PATCH /projects/{name}", "lab", {"volume_quota": 5})
+    await rest("GET /projects")
+    await rest("GET /projects/{name}", "lab")
+    await rest("DELETE /projects/{name}", "lab")
+
+
 async def policies(rpc, rest, url):
     await rest("POST /policies", "", {"name": "p", "labels": ["none"], "every": "1d", "keep": 1})
     await rest("PATCH /policies/{name}", "p", {"keep": 2})
@@ -357,7 +365,7 @@ async def measure(count, directory):
                 await story(meter.rpc, meter.rest, url)
             await meter.scrape()
             await asyncio.sleep(16)  # every duty has a pass
-            for story in (policies, servers):
+            for story in (projects, policies, servers):
                 await story(meter.rpc, meter.rest, url)
             return meter
 
