@@ -142,9 +142,11 @@ POOLS = Undone(
 )
 PROJECTS = Undone(
     "projects",
-    "Later projects are gone, and deleted ones are back. The others have their earlier pools, "
-    "quotas and I/O limits.",
-    "Check `curve project list`.",
+    "The projects, their settings and the owner of each volume are the newest that the backup or "
+    "the stores' copy has. Changes that had reached neither are undone, also renames between "
+    "projects. A recovered volume that the copy lacks belongs to no project.",
+    "Check `curve project list` and `curve volume list` before you create a project's key. Rename "
+    "each volume that has the wrong owner.",
 )
 OFFERS = Undone(
     "offers",

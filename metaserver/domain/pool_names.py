@@ -1,8 +1,9 @@
 """Keeps a new pool from inheriting the records of a deleted pool that had its name.
 
-Keys, repositories, policies and mirrors name their pool, and outlive it. A pool cannot be renamed,
-so a name changes its meaning only when a pool is created. Invariant: at that moment, no record
-refers to the name. Those that did refer to "NAME (deleted)" from then on, which is no valid name.
+Keys, projects, repositories, policies and mirrors name their pool, and outlive it. A pool cannot be
+renamed, so a name changes its meaning only when a pool is created. Invariant: at that moment, no
+record refers to the name. Those that did refer to "NAME (deleted)" from then on, which is no valid
+name. A project's list keeps that entry, because an empty list would mean all pools.
 Thread: the asyncio loop.
 """
 
@@ -22,7 +23,7 @@ from metaserver.features.repositories.records import NamedRepository
 
 
 class _Users(NamedTuple):
-    """The records, other than keys, that refer to a pool's name."""
+    """The records, other than keys and projects, that refer to a pool's name."""
 
     repositories: list[NamedRepository]
     policies: list[Policy]
@@ -40,6 +41,8 @@ def free_name(state: MetaState, name: str) -> None:
 
     for key in [each for each in state.keys.values() if each.pool == name]:
         state.keys[key.name] = replace(key, pool=former)
+    for project in [each for each in state.projects.values() if name in each.settings.pools]:
+        state.projects[project.name] = project.with_pools(map(renamed, project.settings.pools))
     users = _users(state, name)
     for repository in users.repositories:
         state.repositories[repository.name] = replace(repository, pool=former)

@@ -7,6 +7,8 @@ from collections.abc import Callable, Collection, Sequence
 from contextvars import ContextVar
 from typing import Any
 
+from curve_py.base.command_text import command_text
+from curve_py.errors import ConflictError
 from metaserver.domain.command import Command, declarations
 from metaserver.domain.events import Entry, Recorded, Signed
 from metaserver.domain.key_scope import in_scope, may_use_pool, policy_in_scope, transfer_in_scope
@@ -55,9 +57,16 @@ def is_limited() -> bool:
 
 
 def default_pool(state: MetaState, volume_name: str) -> str:
-    """The pool of a new volume whose request names none."""
+    """The pool of a new volume whose request names none. Raises ConflictError."""
     project = project_of(state, volume_name)
-    return own_pool() or next(iter(project.settings.pools if project else ()), DEFAULT_POOL)
+    if own_pool() or not (project and project.settings.pools):
+        return own_pool() or DEFAULT_POOL
+    if name := next(filter(state.pool_of_name, project.settings.pools), ""):
+        return name
+    raise ConflictError(
+        f"All pools of project '{project.name}' were deleted.",
+        command_text("An admin can run `curve project update {} --pool POOL`.", project.name),
+    )
 
 
 def is_pool_visible(state: MetaState, pool_name: str) -> bool:

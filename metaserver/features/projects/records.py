@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
 
 from curve_py.records.qos import NO_LIMITS, QosLimits
 from metaserver.domain.log_version import LOG_0_7, since
@@ -31,3 +32,6 @@ class Project:
 
     def may_use(self, pool_name: str) -> bool:
         return not self.settings.pools or pool_name in self.settings.pools
+
+    def with_pools(self, names: Iterable[str]) -> Project:
+        return replace(self, settings=replace(self.settings, pools=tuple(dict.fromkeys(names))))

@@ -29,6 +29,7 @@ from metaserver.features.restore.reconciling.access import in_use
 from metaserver.features.restore.reconciling.copysets import MISSING_KINDS
 from metaserver.features.restore.reconciling.layouts import Stated
 from metaserver.features.restore.reconciling.numbers import Numbers
+from metaserver.features.restore.reconciling.projects import LaterOwners
 from metaserver.features.restore.reconciling.reconcile import reconcile
 from metaserver.features.restore.records import Difference, Restoration
 from metaserver.features.restore.sources import StoreCopies, forget_guesses
@@ -85,7 +86,7 @@ class MetadataRestore:
             # Only a cluster that uses keys is called over TLS. Its backup may be older than that.
             asker = caller.get()
             uses_keys = bool(state.keys or (order.backup and asker and asker.tls))
-            undone = list(possibly_undone(uses_keys))
+            undone = list(possibly_undone(uses_keys, bool(state.projects)))
             differences.sort(key=lambda each: not each.remedy)
             room = DIFFERENCES_MAX - len(undone)
             listed, omitted = [*differences[:room], *undone], differences[room:]
@@ -125,12 +126,12 @@ class MetadataRestore:
             obstacle: CurveError
             was_empty_allowed = clock.monotonic() >= empty_after
             try:
-                state, log_version, origin, survey = await self._source(
+                state, log_version, origin, survey, later = await self._source(
                     order, numbers, was_empty_allowed
                 )
                 await self._check_keyring(survey)
                 differences = await asyncio.to_thread(
-                    reconcile, state, survey, numbers, order.stated, log_version
+                    reconcile, state, survey, numbers, order.stated, log_version, later
                 )
                 _check(order, differences)
                 if fenced is None:
@@ -156,21 +157,21 @@ class MetadataRestore:
 
     async def _source(
         self, order: RestoreOrder, numbers: Numbers, may_be_empty: bool
-    ) -> tuple[MetaState, int, list[Difference], Survey]:
+    ) -> tuple[MetaState, int, list[Difference], Survey, LaterOwners | None]:
         """The state to start from, the version of the log at which that was written, the report's
-        lines about it, and the matching survey.
+        lines about it, the matching survey, and the owners that a newer copy has.
         """
         if order.backup:
             state = await asyncio.to_thread(self._copies.open_backup, order.backup)
             log_version, survey = state.log_version, await self._settled_survey(state)
-            origin = await self._copies.revise_keys(state, survey, numbers.at_ms)
-            return state, log_version, origin, survey
+            origin, later = await self._copies.revise_keys(state, survey, numbers.at_ms)
+            return state, log_version, origin, survey, later
         state, origin, asked = await self._copies.newest(numbers.at_ms, may_be_empty=may_be_empty)
         forget_guesses(state, [*order.stated.stripes, *order.stated.placements])
         survey = await self._settled_survey(state)
         if not survey.stores or survey.stores.keys() - asked:
             raise UnreachableError("Not every chunkserver has shown its copy of the metadata.")
-        return state, state.log_version, origin, survey
+        return state, state.log_version, origin, survey, None
 
     async def _check_keyring(self, survey: Survey) -> None:
         """The security mode is in the keyring and not in the log, so an old file would undo it."""

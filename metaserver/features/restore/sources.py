@@ -2,7 +2,7 @@
 
 Invariants: a copy is used only if no chunkserver that has reported holds a newer readable one. If a
 newer one is unreadable, it may have revoked any key, so the restored cluster has none. A backup
-gets its keys and permissions from the newest copy for the same reason.
+gets its keys, permissions and projects from the newest copy for the same reason.
 Thread: the asyncio loop, with the parsing in worker threads.
 """
 
@@ -27,6 +27,7 @@ from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.features.members.records import Cluster
 from metaserver.features.restore.copy_format import Stamp, snapshot_of
 from metaserver.features.restore.reconciling.keys import take_later_keys, void_keys
+from metaserver.features.restore.reconciling.projects import LaterOwners
 from metaserver.features.restore.records import Difference
 from metaserver.features.restore.surveyor import Surveyor
 
@@ -114,11 +115,15 @@ class StoreCopies:
             state.put_export(unseal_host_keys(self._keyring(), export))
         return state
 
-    async def revise_keys(self, backup: MetaState, survey: Survey, at_ms: int) -> list[Difference]:
-        """Applies the revocations that a backup lacks. Raises RefusedError or UnreachableError."""
+    async def revise_keys(
+        self, backup: MetaState, survey: Survey, at_ms: int
+    ) -> tuple[list[Difference], LaterOwners | None]:
+        """Applies the revocations that a backup lacks, and returns with the report's lines what
+        those keys own. Raises RefusedError or UnreachableError.
+        """
         has_keys = bool(backup.keys or backup.join_tokens)
         if not survey.stores:
-            return []
+            return [], None
         stores = [seen.chunkserver for seen in survey.stores.values()]
         held = await self._surveyor.stamps(stores, self._gateway)
         if len(held) < len(stores):
@@ -129,12 +134,14 @@ class StoreCopies:
                 copy, _ = await self._read(store, newest)
             except _UNREADABLE:
                 continue
+            later = await asyncio.to_thread(LaterOwners.of, backup, copy)
             await asyncio.to_thread(take_later_keys, backup, copy, at_ms)
-            return []
+            return [], later
         if not has_keys:
-            return []
+            return [], None
         void_keys(backup, at_ms)
-        return [_keys_lost("No readable copy on the stores shows which keys were revoked later.")]
+        why = "No readable copy on the stores shows which keys were revoked later."
+        return [_keys_lost(why)], None
 
     async def _read(self, store: Chunkserver, listed: bytes) -> tuple[MetaState, Stamp]:
         copy = await self._gateway.read_copy(store, with_content=True)

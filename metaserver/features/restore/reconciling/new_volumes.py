@@ -31,6 +31,7 @@ from metaserver.features.restore.reconciling.layouts import (
     size_covering,
     size_with,
 )
+from metaserver.features.restore.reconciling.projects import LaterOwners
 from metaserver.features.restore.reconciling.sides import Sides
 from metaserver.features.restore.records import Difference
 from metaserver.features.snapshots.records import Snapshot
@@ -48,12 +49,13 @@ class NewVolumes:
         at_ms: int,
         left: Sequence[Volume],
         telling_after: int | None,
+        later: LaterOwners | None,
     ) -> None:
         """`left` has the places that moved volumes had, and where their clones still are.
         Serials above `telling_after` show whether a snapshot is hidden; with None, no serial does.
         """
         self._state, self._survey, self._stated, self._at_ms = state, survey, stated, at_ms
-        self._telling_after = telling_after
+        self._telling_after, self._later = telling_after, later
         self._known = dict(state.volumes)
         self._layouts: dict[int, dict[Layout, None]] = {i: {} for i in state.pools}
         for volume in (*self._known.values(), *left):
@@ -215,11 +217,17 @@ class NewVolumes:
         )
 
     def _name(self, layer: SeenLayer) -> str:
-        name = f"{'.' if self._is_hidden(layer) else ''}recovered-{layer.name_id}"
+        later, is_hidden = self._later, self._is_hidden(layer)
+        name = f"{'.' if is_hidden else ''}recovered-{layer.name_id}"
         if layer.is_snapshot:
             owner = self._state.volumes.get(layer.owner_id)
             prefix = owner.name if owner and owner.is_plain else f"recovered-{layer.owner_id}"
+            is_known = later and layer.name_id in later.names
+            if later and is_known and later.project_of(prefix) != later.owner(layer.name_id):
+                prefix = later.recovered_name(layer.name_id, layer.owner_id)
             name = f"{prefix}@{name}"
+        elif later and not is_hidden:
+            name = later.recovered_name(layer.name_id, layer.name_id)
         while self._state.find_volume(name, 0):
             name += "-1"
         return name

@@ -8,6 +8,7 @@ Invariants (docs/decisions/0027-restoring-metadata.md):
    (moved_volumes.py, new_volumes.py, changed_volumes.py, transfers.py).
 4. The tables of the copysets agree with their Raft configurations (copysets.py).
 5. Every change since the backup is recovered, or named in the report (domain/fates.py).
+6. No key of a project gains a volume or a pool (projects.py).
 
 It must not know the network or the clock. Any thread.
 """
@@ -37,6 +38,11 @@ from metaserver.features.restore.reconciling.moved_volumes import (
 )
 from metaserver.features.restore.reconciling.new_volumes import NewVolumes
 from metaserver.features.restore.reconciling.numbers import Numbers, counters_after
+from metaserver.features.restore.reconciling.projects import (
+    LaterOwners,
+    review_pools,
+    take_later_owners,
+)
 from metaserver.features.restore.reconciling.pruned_volumes import pruned_ids
 from metaserver.features.restore.reconciling.sides import Sides
 from metaserver.features.restore.reconciling.transfers import (
@@ -48,7 +54,12 @@ from metaserver.features.restore.records import Difference
 
 
 def reconcile(
-    state: MetaState, survey: Survey, numbers: Numbers, stated: Stated, backup_log_version: int
+    state: MetaState,
+    survey: Survey,
+    numbers: Numbers,
+    stated: Stated,
+    backup_log_version: int,
+    later: LaterOwners | None = None,
 ) -> list[Difference]:
     """Changes `state`, the backup, in place. Raises RefusedError, after which it is useless.
 
@@ -76,13 +87,15 @@ def reconcile(
     _agree(state, survey)
     copysets = CopysetReconciler(state, survey, numbers.at_ms)
     differences = list(copysets.run())
+    if later:
+        differences += take_later_owners(state, survey, later, numbers.at_ms)
     moved = MovedVolumes(state, survey, copysets.unread, numbers.at_ms)
     changed = ChangedVolumes(state, survey, copysets.unread, backup_version)
     # Serials from before version 14 say nothing, and an older backup cannot tell which those are.
     telling_after = backup_version if backup_log_version >= LOG_0_7 else None
     differences += [
         *moved.run(),
-        *NewVolumes(state, survey, stated, numbers.at_ms, moved.left, telling_after).run(),
+        *NewVolumes(state, survey, stated, numbers.at_ms, moved.left, telling_after, later).run(),
         *changed.run(),
         *reconcile_transfers(state, survey, numbers),
         *halt_mirrors(state),
@@ -91,6 +104,7 @@ def reconcile(
         *access.restart_exports(state),
         *access.restart_shares(state, numbers),
         *access.hold_trash(state, numbers),
+        *review_pools(state),
     ]
     count_moves(state, survey)
     rebuild_lineage(state, survey)

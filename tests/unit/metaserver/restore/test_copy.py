@@ -246,7 +246,7 @@ async def test_a_backup_keeps_a_key_only_if_the_copy_shows_no_later_revocation(c
         world.keyring = Keyring((b"n" * 32,))
     stores = {i: SimpleNamespace(chunkserver=each) for i, each in backup.chunkservers.items()}
     copies = StoreCopies(Surveyor(world), world, lambda: world.keyring, b"", "test")
-    lines = await copies.revise_keys(backup, SimpleNamespace(stores=stores), 5)
+    lines, _ = await copies.revise_keys(backup, SimpleNamespace(stores=stores), 5)
     valid = {"older": ["kept", "late"], "newer": ["kept"]}.get(copy, [])
     assert [key.name for key in backup.keys.values() if key.public_keys] == valid
     assert [each.kind for each in lines] == ([] if valid else ["keys_lost"])

@@ -176,8 +176,9 @@ def scene():
 
 def test_the_report_names_everything_that_a_restore_can_undo():
     undone = {each.subject for each in vars(fates).values() if isinstance(each, fates.Undone)}
-    assert {each.subject for each in possibly_undone(uses_keys=True)} == undone
-    assert {each.subject for each in possibly_undone(uses_keys=False)} == undone - {"keys"}
+    assert {each.subject for each in possibly_undone(True, True)} == undone
+    assert {each.subject for each in possibly_undone(False, True)} == undone - {"keys"}
+    assert not [each for each in possibly_undone(True, False) if "project" in repr(each)]
 
 
 def test_stores_of_two_clusters_with_one_id_are_not_mixed(scene):
@@ -577,7 +578,7 @@ async def test_an_upgrade_after_the_backup_proves_nothing_about_a_serial(scene):
 
     async def revise_keys(backup, _survey, at_ms):
         take_later_keys(backup, later, at_ms)
-        return []
+        return [], None
 
     copies = SimpleNamespace(open_backup=lambda data: restore([data]), revise_keys=revise_keys)
     security = SimpleNamespace(is_ahead=AsyncMock(return_value=False))
