@@ -7,7 +7,7 @@ import pytest
 from cluster.seams import registry
 from cluster.seams.content import BLOCK
 from cluster.seams.registry import STEP_SECONDS_MAX, verb
-from cluster.seams.verbs import moves
+from cluster.seams.verbs import moves, projects
 from cluster.seams.verbs.loads import import_image
 from cluster.seams.verbs.pools import DAY, set_trash_time
 from harness.wait import eventually
@@ -63,9 +63,11 @@ def schedule_metadata(world):
 def lose_and_restore_metadata(world):
     saved = world.random.choice(world.part(SavedMetadata)[-2:])
     world.note(f"from backup {world.part(SavedMetadata).index(saved) + 1}, {saved.name}")
+    projects.transfer_to_the_other_project(world)
     moving = moves.movable_volume(world)
     moves.another_pool(world, moving)
     settle(world, saved)
+    projects.await_copy(world)
     target, _ = moves.begin(world, moving)
     time.sleep(1.5 * world.random.random())
     import_image(world, world.web.url, BLOCK)  # too slow to finish
@@ -77,6 +79,7 @@ def lose_and_restore_metadata(world):
     for volume in world.volumes:
         world.detach(volume, is_fenced=True)
     give_up_load(world, world.volumes[-1])
+    projects.check_projects(world)  # while the model still has the names from before the loss
     trashed = world.trash[:]
     find_pools(world)
     find_volumes(world)
