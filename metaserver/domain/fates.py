@@ -150,7 +150,8 @@ PROJECTS = Undone(
 )
 OFFERS = Undone(
     "offers",
-    "Later offers of snapshots to projects are gone, and withdrawn ones are back.",
+    "The offers of snapshots to projects are the newest that the backup or the stores' copy has. "
+    "Changes that had reached neither are undone, and a recovered snapshot has no offers.",
     "Check `curve snapshot offers`.",
 )
 SERVERS = Undone(

@@ -8,7 +8,7 @@ a part of the log's format (R16). Thread: the asyncio loop.
 from __future__ import annotations
 
 from curve_py.base.types import ALL_PROJECTS
-from metaserver.domain.projects import changes_owner, project_of
+from metaserver.domain.projects import changes_owner, first_pool, project_of
 from metaserver.domain.state import MetaState
 from metaserver.features.snapshots.records import Offer
 from metaserver.features.transfers.records import Transfer
@@ -39,7 +39,7 @@ def receiver_of(state: MetaState, source: Volume, clone_name: str) -> str:
 def pool_of_clone(state: MetaState, source: Volume, clone_name: str) -> str:
     """For a request that names none: the source's pool, if the clone's project may use it."""
     project, pool_name = project_of(state, clone_name), state.pools[source.pool_id].name
-    return project.settings.pools[0] if project and not project.may_use(pool_name) else pool_name
+    return first_pool(state, project) if project and not project.may_use(pool_name) else pool_name
 
 
 def foreign_loads(state: MetaState, snapshot: Volume) -> list[Transfer]:

@@ -1,8 +1,9 @@
 """Which project owns a name or a record (docs/decisions/0043-projects.md).
 
 A project owns every name that begins with its own and a dot. Invariant: the volumes, snapshots and
-trash of a project are only in pools that it may use. Commands rely on this module, so it is a part
-of the log's format (R16). Thread: the asyncio loop.
+trash of a project are only in pools that it may use, unless a restore of the metadata has reported
+otherwise. Commands rely on this module, so it is a part of the log's format (R16).
+Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -70,6 +71,17 @@ def owned_names(state: MetaState, project: str) -> Iterator[tuple[str, str]]:
     }
     for kind, table in tables.items():
         yield from ((kind, name) for name in sorted(table) if name_prefix(name) == project)
+
+
+def first_pool(state: MetaState, project: Project) -> str:
+    """The first on its list that still exists. Raises RefusedError."""
+    if name := next(filter(state.pool_of_name, project.settings.pools), ""):
+        return name
+    raise RefusedError(
+        Reason.CONFLICT,
+        f"All pools of project '{project.name}' were deleted.",
+        command_text("An admin can run `curve project update {} --pool POOL`.", project.name),
+    )
 
 
 def check_may_use(state: MetaState, name: str, pool: Pool) -> None:

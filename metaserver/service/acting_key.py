@@ -7,12 +7,10 @@ from collections.abc import Callable, Collection, Sequence
 from contextvars import ContextVar
 from typing import Any
 
-from curve_py.base.command_text import command_text
-from curve_py.errors import ConflictError
 from metaserver.domain.command import Command, declarations
 from metaserver.domain.events import Entry, Recorded, Signed
 from metaserver.domain.key_scope import in_scope, may_use_pool, policy_in_scope, transfer_in_scope
-from metaserver.domain.projects import project_of
+from metaserver.domain.projects import first_pool, project_of
 from metaserver.domain.snapshot_index import By, common_ids
 from metaserver.domain.state import MetaState
 from metaserver.features.access.records import KeyRecord
@@ -57,16 +55,11 @@ def is_limited() -> bool:
 
 
 def default_pool(state: MetaState, volume_name: str) -> str:
-    """The pool of a new volume whose request names none. Raises ConflictError."""
+    """The pool of a new volume whose request names none. Raises RefusedError."""
     project = project_of(state, volume_name)
-    if own_pool() or not (project and project.settings.pools):
-        return own_pool() or DEFAULT_POOL
-    if name := next(filter(state.pool_of_name, project.settings.pools), ""):
-        return name
-    raise ConflictError(
-        f"All pools of project '{project.name}' were deleted.",
-        command_text("An admin can run `curve project update {} --pool POOL`.", project.name),
-    )
+    if project and project.settings.pools and not own_pool():
+        return first_pool(state, project)
+    return own_pool() or DEFAULT_POOL
 
 
 def is_pool_visible(state: MetaState, pool_name: str) -> bool:

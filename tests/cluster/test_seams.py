@@ -21,7 +21,7 @@ LEFT_OUT = {
     "volume repair": "it needs a node that mounts the volume",
     "volume headroom": "it matters only in a full pool",
     "volume acknowledge-loss": "no step here loses data; the stories do",
-    **{f"snapshot {v}": "no step here has projects" for v in ("offer", "offers", "withdraw")},
+    **{f"snapshot {v}": "test_offers.py runs it" for v in ("offer", "offers", "withdraw")},
     "volume trace": "it only measures",
     **{
         f"{noun} show": "it is one item of the list"

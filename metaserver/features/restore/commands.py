@@ -76,7 +76,7 @@ def restore_part(state: MetaState, command: RestorePart) -> Done:
 def possibly_undone(uses_keys: bool, has_projects: bool) -> Iterator[Difference]:
     """The report's lines about what a backup cannot show."""
     declared = {each.fate for each in declarations().values() if isinstance(each.fate, Undone)}
-    applies = {fates.KEYS: uses_keys, fates.PROJECTS: has_projects}
+    applies = {fates.KEYS: uses_keys, fates.PROJECTS: has_projects, fates.OFFERS: has_projects}
     for fate in sorted({*declared, fates.EVENTS}, key=lambda fate: fate.subject):
         if applies.get(fate, True):
             yield Difference(fate.kind, fate.subject, fate.text, fate.remedy)

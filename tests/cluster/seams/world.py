@@ -21,6 +21,7 @@ from harness.wait import eventually
 from curve_py.backup.catalog import BackupCatalog
 from curve_py.backup.keys import create_key_file
 from curve_py.backup.repository import Repository
+from curve_py.base.types import name_prefix
 from curve_py.client import AttachMode
 from curve_py.errors import ConflictError, FencedError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
@@ -76,6 +77,11 @@ class World:
         """Reuses the name of a deleted volume, which snapshots, backups and the trash may have."""
         taken = {volume.name for volume in self.volumes}
         return next(name for n in itertools.count() if (name := f"v{n}") not in taken)
+
+    def name_for(self, volume, name):
+        """Keeps its project, because a volume with a mirror or backups cannot change its owner."""
+        project = name_prefix(volume.name)
+        return self.unique_name(f"{project}.v") if project else name
 
     def some_size(self, at_least=0):
         return max(at_least, self.random.choice(SIZES))

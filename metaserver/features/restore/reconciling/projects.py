@@ -1,8 +1,8 @@
 """Keeps a restore from giving a project's key anything that it did not have before.
 
-The keys are those of the stores' copy, so the projects and the owner of each record must be the
-copy's too. Invariant: a record belongs to a project only if the copy says so, or if it is a later
-snapshot of that project's volume. Pure, any thread.
+The keys are those of the stores' copy, so the projects, the offers and each record's owner must be
+the copy's too. Invariant: a record belongs to a project only if the copy says so, or if it is a
+later snapshot of that project's volume. Pure, any thread.
 """
 
 from __future__ import annotations
@@ -12,7 +12,6 @@ from dataclasses import dataclass, replace
 
 from curve_py.base.command_text import command_text
 from curve_py.base.types import DELETED_MARK, name_prefix
-from metaserver.domain import transfers
 from metaserver.domain.progress import position_of
 from metaserver.domain.projects import RECORD_KINDS
 from metaserver.domain.snapshot_index import By
@@ -21,7 +20,7 @@ from metaserver.domain.survey import Survey
 from metaserver.features.backups.commands.owners import disown
 from metaserver.features.projects.records import Project
 from metaserver.features.restore.records import Difference
-from metaserver.features.transfers.records import TransferKind, TransferState
+from metaserver.features.snapshots.records import Offer
 from metaserver.features.volumes.commands.renaming import put_renamed
 from metaserver.features.volumes.records import Volume
 
@@ -33,6 +32,7 @@ class LaterOwners:
     projects: Mapping[str, Project]
     pool_ids: Mapping[str, int]
     names: Mapping[int, str]  # of the records that are not hidden
+    offers: Mapping[int, tuple[Offer, ...]]  # by snapshot
 
     @classmethod
     def of(cls, backup: MetaState, copy: MetaState) -> LaterOwners | None:
@@ -42,6 +42,7 @@ class LaterOwners:
             dict(copy.projects),
             {pool.name: pool_id for pool_id, pool in copy.pools.items()},
             {i: record.name for i, record in copy.volumes.items() if not record.hidden},
+            {i: v.snapshot.offers for i, v in copy.volumes.items() if v.snapshot},
         )
 
     def project_of(self, name: str) -> str:
@@ -70,7 +71,10 @@ def take_later_owners(
     for record_id in sorted(ids, key=lambda i: state.volumes[i].snapshot is not None):
         record = state.volumes[record_id]  # a snapshot has followed its volume by now
         if later.project_of(record.name) != later.owner(record_id):
-            yield _transfer(state, later, record, at_ms)
+            yield _transfer(state, later, record)
+        record, offers = state.volumes[record_id], later.offers.get(record_id, ())
+        if record.snapshot and record.snapshot.offers != offers:
+            state.put_volume(replace(record, snapshot=replace(record.snapshot, offers=offers)))
 
 
 def _with_pools(state: MetaState, later: LaterOwners, project: Project) -> Project:
@@ -103,23 +107,20 @@ def _bar_heirs(state: MetaState, project: str, at_ms: int) -> Iterator[Differenc
     )
 
 
-def _transfer(state: MetaState, later: LaterOwners, record: Volume, at_ms: int) -> Difference:
-    """Ends all that would still carry its data to the former owner."""
+def _transfer(state: MetaState, later: LaterOwners, record: Volume) -> Difference:
+    """The rename ends the former owner's backups, as it did the first time."""
     record_id = record.volume_id
     for i in (record_id, *state.snapshots.find(By.VOLUME_ID, record_id)):
-        for task in [each for each in state.transfers.of(i) if each.kind is TransferKind.BACKUP]:
-            transfers.end(state, task, TransferState.CANCELLED, at_ms)
-        if i in state.volumes:
-            state.put_volume(replace(state.volumes[i], schedules=(), publications=()))
+        state.put_volume(replace(state.volumes[i], publications=()))
     name = put_renamed(state, state.volumes[record_id], _free_name(state, later, record)).name
     owner = later.owner(record_id)
     whose = f"project '{owner}'" if owner else "no project"
     return Difference(
         "owner_changed",
         name,
-        f"'{record.name}' of the backup belongs to {whose} now, and is named '{name}'. It has lost "
-        "its schedules and publications.",
-        "Schedule and publish it again if its owner needs that.",
+        f"'{record.name}' of the backup belongs to {whose} now, and is named '{name}'. Its earlier "
+        "backups and publications have ended.",
+        "Schedule backups and publish it again if its owner needs that.",
     )
 
 

@@ -163,7 +163,8 @@ def find_volumes(world):
     """Takes all volumes out of the trash, so that they are repaired and checked too."""
     trash = world.client.trash()
     for each in list(trash.list()):
-        world.after_transfers(trash.restore, each.volume_id, new_name=world.unique_name("back"))
+        name = world.name_for(each, world.unique_name("back"))
+        world.after_transfers(trash.restore, each.volume_id, new_name=name)
     world.volumes += world.trash
     world.trash.clear()
     names = {each.volume_id: each.name for each in world.client.volumes().list()}

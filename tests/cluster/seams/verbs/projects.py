@@ -37,12 +37,15 @@ def owned(records, project):
     return [each for each in records if name_prefix(each.name) == project]
 
 
+def is_free(world, volume):
+    """Whether no mirror or schedule keeps it from changing its pool or its owner."""
+    info, snapshots = world.client.volumes().get(volume.name), world.unlisted_snapshots()
+    return not (info.mirror or info.schedules or any(s.volume_id == volume.id for s in snapshots))
+
+
 def some_volume_of(world, project):
     create_projects(world)
-    free = [
-        v for v in owned(world.volumes, project) if not world.client.volumes().get(v.name).mirror
-    ]
-    if volume := world.pick(free):
+    if volume := world.pick([v for v in owned(world.volumes, project) if is_free(world, v)]):
         return volume
     name, size, pool = world.unique_name(f"{project}.v"), world.some_size(), world.pick(world.pools)
     with connected_as(world, project) as own:

@@ -21,7 +21,7 @@ def move_to_trash(world, seconds=DAY):
 def restore_from_trash(world, volume=None):
     volume = volume or world.pick(world.trash) or move_to_trash(world)
     is_taken = any(each.name == volume.name for each in world.volumes)
-    name = world.free_name() if is_taken else volume.name
+    name = world.name_for(volume, world.free_name()) if is_taken else volume.name
     world.note(f"id {volume.id} as {name}")
     world.after_transfers(world.client.trash().restore, volume.id, new_name=name)
     world.trash.remove(volume)

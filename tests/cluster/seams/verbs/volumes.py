@@ -43,7 +43,8 @@ def resize(world):
 
 @verb("volume rename", weight=2)
 def rename(world):
-    volume, name = world.some_volume(), world.free_name()
+    volume = world.some_volume()
+    name = world.name_for(volume, world.free_name())
     world.note(f"{volume.name} to {name}")
     world.detach(volume)
     world.after_transfers(world.client.volumes().rename, volume.name, name)

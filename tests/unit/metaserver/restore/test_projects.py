@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from unit.metaserver.restore.test_restore import (
+from unit.metaserver.restore.scene import (
     NOW_MS,
     PLACE,
     A,
@@ -18,11 +18,10 @@ from unit.metaserver.restore.test_restore import (
 )
 
 from curve_py.access.key import Role
-from curve_py.errors import ConflictError
 from metaserver.domain import machine
 from metaserver.domain.key_scope import reaches
 from metaserver.domain.log_version import LOG_0_7
-from metaserver.domain.results import Refusal
+from metaserver.domain.results import Refusal, RefusedError
 from metaserver.domain.state_file import restore
 from metaserver.features.access.commands import CreateKey, RevokeKey
 from metaserver.features.access.records import KeyRecord
@@ -37,7 +36,7 @@ from metaserver.features.restore.reconciling.layouts import Stated
 from metaserver.features.restore.reconciling.numbers import Numbers
 from metaserver.features.restore.reconciling.projects import LaterOwners
 from metaserver.features.restore.reconciling.reconcile import reconcile
-from metaserver.features.snapshots.records import Snapshot
+from metaserver.features.snapshots.records import Offer, Snapshot
 from metaserver.features.volumes.commands.renaming import put_renamed
 from metaserver.service.acting_key import default_pool
 
@@ -180,6 +179,16 @@ def test_recovered_records_return_to_a_project_only_if_that_is_certain(scene):
     assert state.volumes[71].name == "recovered-71"
 
 
+def test_a_withdrawn_offer_does_not_come_back(scene):
+    add_snapshot(scene.backup, 50, 2)
+    cut(scene, 50, 2)
+    withdrawn, record = copy_of(scene), scene.backup.volumes[50]
+    offers = (Offer("lab", 1),)
+    scene.backup.put_volume(replace(record, snapshot=replace(record.snapshot, offers=offers)))
+    assert restored(scene, copy_of(scene))[2].volumes[50].snapshot.offers == offers
+    assert restored(scene, withdrawn)[2].volumes[50].snapshot.offers == ()
+
+
 def test_an_older_copy_changes_no_owner(scene):
     copy = copy_of(scene)
     rename(scene.backup, 1, "lab.db")
@@ -210,6 +219,6 @@ def test_a_deleted_pool_does_not_pass_to_a_later_one_of_its_name(scene):
     do(state, DeletePool(b"", 2, "second"))
     add_pool(state, "second")
     assert not any(map(state.projects["team"].may_use, ("default", "first", "second")))
-    with pytest.raises(ConflictError, match="All pools of project 'team' were deleted"):
+    with pytest.raises(RefusedError, match="All pools of project 'team' were deleted"):
         default_pool(state, "team.db")
     assert default_pool(state, "lab.db") == "default"

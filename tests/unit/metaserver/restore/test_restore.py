@@ -7,23 +7,35 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
+from unit.metaserver.restore.scene import (
+    COUNT,
+    FIRST,
+    NOW_MS,
+    PLACE,
+    STRANGER,
+    A,
+    B,
+    C,
+    D,
+    Scene,
+    attach,
+    dump,
+    home,
+    new_volume,
+)
 
 from curve_py.access.key import Role
 from curve_py.base.types import CHUNK_BYTES, ENCRYPTED_LABEL, REGION_CHUNKS
 from curve_py.errors import ConflictError
 from curve_py.proto.common_pb2 import StoreReport
-from curve_py.rules.placement import copyset_index
 from metaserver.domain import fates, machine
-from metaserver.domain.cluster import InitCluster
-from metaserver.domain.codec import encode_command
 from metaserver.domain.log_version import LOG_0_4, LOG_0_6, LOG_0_7
 from metaserver.domain.ports import CopysetOutcome, UnreachableError
-from metaserver.domain.results import Refusal, RefusedError
+from metaserver.domain.results import RefusedError
 from metaserver.domain.serials import is_hidden_serial
 from metaserver.domain.state import MetaState
-from metaserver.domain.state_file import Capture, restore
+from metaserver.domain.state_file import restore
 from metaserver.domain.survey import (
-    NEW_LAYER_BIT,
     Contents,
     Horizon,
     SeenLayer,
@@ -41,13 +53,12 @@ from metaserver.features.attachments.commands.publications import (
 )
 from metaserver.features.attachments.maps import Maps
 from metaserver.features.attachments.records import AttachMode, Fence, Publication
-from metaserver.features.chunkservers.commands.lives import RegisterChunkserver
 from metaserver.features.chunkservers.foreign_stores import ForeignStores
 from metaserver.features.clones.commands.loads import LoadVolume
 from metaserver.features.gateways.records import Export
 from metaserver.features.members.records import Agreement
-from metaserver.features.pools.commands import ConfirmFormed, CreatePool, DeletePool, UpdatePool
-from metaserver.features.pools.records import FailureDomain, PoolSettings, VolumeIds
+from metaserver.features.pools.commands import ConfirmFormed, DeletePool, UpdatePool
+from metaserver.features.pools.records import PoolSettings, VolumeIds
 from metaserver.features.replicas.lost_layers import LostLayers
 from metaserver.features.replicas.records import MoveStep
 from metaserver.features.restore import surveyor
@@ -67,106 +78,9 @@ from metaserver.features.snapshots.commands.snapshots import (
 )
 from metaserver.features.transfers.records import Content, Remote, TransferState
 from metaserver.features.trash.commands import ExpireVolume, RestoreVolume
-from metaserver.features.volumes.commands.lifecycle import CreateVolume, DeleteVolume
+from metaserver.features.volumes.commands.lifecycle import DeleteVolume
 from metaserver.features.volumes.records import VolumeContent, facts_of
 from metaserver.service.health import Health
-
-NOW_MS = 1_800_000_000_000
-A, B, C, D, STRANGER = (bytes([number]) * 16 for number in range(1, 6))
-FIRST, COUNT = 1 << 32, 64
-PLACE = 5  # the placement of "a"
-TWO_REGIONS = 2 * REGION_CHUNKS * CHUNK_BYTES
-
-
-def home(placement_id, region=0):
-    return FIRST + copyset_index(placement_id, region, COUNT)
-
-
-def new_volume(name, size=CHUNK_BYTES):
-    return CreateVolume(
-        b"", 1, name, "default", size, CHUNK_BYTES, 1, (), VolumeContent.NEW, REGION_CHUNKS
-    )
-
-
-def attach(state, name):
-    command = AttachVolume(b"", 1, name, 0, AttachMode.SHARED, "test", False)
-    return machine.execute(state, command).attachment
-
-
-def dump(state):
-    return b"".join(Capture(state).slices())
-
-
-class Scene:
-    """A backup with the volume "a" of id 1 in two copysets, and what the chunkservers report."""
-
-    def __init__(self):
-        self.backup = MetaState()
-        self.do(InitCluster(b"c" * 16, "test", 1))
-        for store in (A, B, C, D):
-            address = f"127.0.0.1:{store[0]}"
-            self.do(RegisterChunkserver(store, address, address, "", "z", address, 1, 1))
-        rows = ((0, 1, 2),) * COUNT
-        self.do(CreatePool(b"", 1, "default", 3, FailureDomain.SERVER, (A, B, C), rows))
-        self.backup.put_volume(replace(self.do(new_volume("a", TWO_REGIONS)), placement_id=PLACE))
-        self.voters = dict.fromkeys(self.backup.copysets, (A, B, C))
-        self.contents = {copyset_id: Contents() for copyset_id in self.voters}
-        self.up, self.features = [A, B, C, D], 0
-
-    def do(self, command):
-        result = machine.execute(self.backup, command)
-        assert not isinstance(result, Refusal), result
-        return result
-
-    def write(self, copyset_id, volume_id, chunk=0):
-        self.contents[copyset_id].fences[volume_id] = Fence(7, 7, ())
-        self.contents[copyset_id].chunks[volume_id] = chunk, chunk
-
-    def cut(self, copyset_id, snapshot_id, serial):
-        self.contents[copyset_id].layers[1] = SeenLayer(1, 0, 1, snapshot_id, serial)
-        self.branch(copyset_id, 1, 1, serial)
-
-    def branch(self, copyset_id, volume_id, parent_id, serial):
-        table = self.contents[copyset_id].layers
-        for old in [x.layer_id for x in table.values() if x.name_id == volume_id]:
-            del table[old]
-        head = SeenLayer(NEW_LAYER_BIT | serial, parent_id, volume_id, volume_id, serial)
-        table[head.layer_id] = head
-
-    def flat_clone(self, volume_id, placement_id, regions, written):
-        """Its source has left no layer, and it has data in the `written` regions."""
-        for region in range(regions):
-            copyset_id, chunk = home(placement_id, region), region * REGION_CHUNKS
-            self.branch(copyset_id, volume_id, 0, 100)
-            if region in written:
-                chunks, head = self.contents[copyset_id].chunks, NEW_LAYER_BIT | 100
-                chunks[head] = chunks.get(head, [chunk])[0], chunk
-
-    def delete(self, copyset_id, volume_id):
-        ids = (*self.contents[copyset_id].deleted, (volume_id, volume_id))
-        self.contents[copyset_id] = replace(self.contents[copyset_id], deleted=ids)
-
-    def survey(self):
-        stores = {}
-        for store in self.up:
-            replicas = {
-                i: SeenReplica(voters=voters if store == voters[0] and i in self.contents else ())
-                for i, voters in self.voters.items()
-                if store in voters
-            }
-            stores[store] = SeenStore(self.backup.chunkservers[store], replicas, 0, self.features)
-        return Survey(stores, {i: replace(each) for i, each in self.contents.items()})
-
-    def restored(self, at_ms=NOW_MS, **stated):
-        """The state as the log delivers it, and the kinds of the differences."""
-        state, seeded = restore([dump(self.backup)]), MetaState()
-        differences = reconcile(
-            state, self.survey(), Numbers(at_ms), Stated(**stated), state.log_version
-        )
-        for command in commands_of(state):
-            machine.apply(seeded, encode_command(command))
-        assert dump(seeded) == dump(state)
-        return seeded, [each.kind for each in differences]
 
 
 @pytest.fixture
