@@ -18,8 +18,8 @@ class Offer:
     """Lets a project clone a snapshot (domain/offers.py)."""
 
     project: str  # or ALL_PROJECTS
-    # Tells the project from a later one of its name. None: there was no such project.
-    project_created_at_ms: int | None = None
+    # Tells the project from a later one of its name. -1: there was no such project.
+    project_created_at_ms: int = -1
 
 
 @since(LOG_0_7, "offers")

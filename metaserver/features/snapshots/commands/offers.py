@@ -80,7 +80,7 @@ def _with(state: MetaState, snapshot: Volume, projects: tuple[str, ...]) -> tupl
     offers = {each.project: each for each in facts_of(snapshot).offers}
     for name in projects:
         project = state.projects.get(name)
-        offers[name] = Offer(name, project.created_at_ms if project else None)
+        offers[name] = Offer(name, project.created_at_ms) if project else Offer(name)
     _check_count(len(offers.keys() - {ALL_PROJECTS}))
     return tuple(offers[name] for name in sorted(offers))
 
