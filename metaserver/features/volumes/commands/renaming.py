@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from typing import NoReturn
 
 from curve_py.base.command_text import command_text
-from metaserver.domain import fates, mirrors, owner_changes, quotas
+from metaserver.domain import fates, mirrors, offers, owner_changes, quotas
 from metaserver.domain.command import Command, handles
 from metaserver.domain.fencing import without_attachments
 from metaserver.domain.limits import check_name
