@@ -8,6 +8,7 @@ from harness.commands.snapshots import GIB, World
 
 from metaserver.domain.layer_ports import OwnerSpace
 from metaserver.domain.results import Reason, Refusal
+from metaserver.features.clones.commands.clones import CloneVolume
 from metaserver.features.pool_moves.commands import MoveVolume
 from metaserver.features.pools.commands import UpdatePool
 from metaserver.features.pools.records import PoolSettings
@@ -48,7 +49,9 @@ def world():
 
 WAYS = {
     "create": lambda w: w.create("shop.new"),
-    "clone": lambda w: w.clone("image@v1", "shop.new"),
+    "clone": lambda w: w.run(
+        CloneVolume(w.request(), 1, "image@v1", 0, "shop.new", pool_name="default")
+    ),
     "restore": lambda w: w.run(RestoreVolume(w.request(), "shop.old", 0)),
     "restore as": lambda w: w.run(RestoreVolume(w.request(), "old", 0, "shop.new")),
     "transfer": lambda w: w.run(RenameVolume(w.request(), "image", 0, "shop.new")),
