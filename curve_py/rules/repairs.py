@@ -18,6 +18,7 @@ from curve_py.base.types import REPAIR_LABEL
 REQUEST_MINUTES = 15  # the kubelet repeats a failed mount at least every two minutes
 RUN_HOURS = 25  # longer than a checker may run
 RUNS_MAX = 3  # of one request; only a run that was cut off is followed by another
+SNAPSHOT_PREFIX = "before-repair-"
 OUTPUT_CHARACTERS_MAX = 4000
 
 

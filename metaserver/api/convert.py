@@ -125,16 +125,23 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
         mirror=volume.mirror.name if volume.mirror else "",
         lost_at_ms=volume.loss_mark,
         source_name=shown_source_name(volume),
+        trash_name=volume.trash_name if is_known_name(volume.trash_name) else "",
         was_loaded=volume.branch is not None and volume.branch.loads,
         origin=_origin_message(state, volume.origin) if volume.origin else None,
     )
 
 
 def shown_source_name(clone: Volume) -> str:
-    """An admin can give a project a clone of something that was never offered to it."""
-    project, receiver = own_project(), clone.origin.receiver if clone.origin else ""
-    is_known = not project or project in (receiver, name_prefix(clone.source_name))
-    return clone.source_name if is_known else ""
+    return clone.source_name if is_known_name(clone.source_name, clone.origin) else ""
+
+
+def is_known_name(name: str, origin: Origin | None = None) -> bool:
+    """Whether the acting key may learn the name of something that its volume came from.
+
+    An admin can give a project a volume, or a clone of something that was never offered to it.
+    """
+    project = own_project()
+    return not project or project in (origin and origin.receiver, name_prefix(name))
 
 
 def _origin_message(state: MetaState, origin: Origin) -> meta_pb2.VolumeOrigin:

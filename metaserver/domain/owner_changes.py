@@ -11,13 +11,15 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from curve_py.base.command_text import command_text
+from curve_py.base.types import POLICY_MARK
 from metaserver.domain import mirrors, transfers
 from metaserver.domain.projects import changes_owner, check_may_use, may_serve
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
+from metaserver.features.snapshots.records import Snapshot
 from metaserver.features.transfers.records import TransferKind, TransferState
-from metaserver.features.volumes.records import Volume
+from metaserver.features.volumes.records import Volume, facts_of
 
 
 def check_transfer(state: MetaState, volume: Volume, new_name: str) -> None:
@@ -71,3 +73,26 @@ def hand_over(state: MetaState, volume: Volume, new_name: str) -> Volume:
         last_backup=None,
         origin=None,
     )
+
+
+def handed_facts(state: MetaState, snapshot: Volume, volume_name: str) -> Snapshot:
+    """The facts of a snapshot without the offers, the group and the policy of its earlier owner."""
+    facts = replace(facts_of(snapshot), offers=())
+    if _is_of_foreign_policy(state, snapshot, volume_name):
+        return replace(facts, schedule="", group="")
+    return facts if may_serve(state, facts.group, volume_name) else replace(facts, group="")
+
+
+def snapshot_name(state: MetaState, snapshot: Volume, volume_name: str) -> str:
+    """Its name after its volume's rename. That keeps the time, but not another project's policy."""
+    short_name = snapshot.name.partition("@")[2]
+    if _is_of_foreign_policy(state, snapshot, volume_name):
+        stamp = short_name.removeprefix(facts_of(snapshot).schedule.replace(":", "-"))
+        short_name = f"former-{snapshot.volume_id}{stamp}"
+    return f"{volume_name}@{short_name}"
+
+
+def _is_of_foreign_policy(state: MetaState, snapshot: Volume, volume_name: str) -> bool:
+    schedule = facts_of(snapshot).schedule
+    policy = schedule.removeprefix(POLICY_MARK)
+    return policy != schedule and not may_serve(state, policy, volume_name)

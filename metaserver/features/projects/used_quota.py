@@ -6,7 +6,9 @@ plus those sizes, plus what is written while the leader counts and decides.
 
 Some commands always pass. A rollback replaces what the volume has written, so it adds nothing.
 Mirrors, moves and image copies keep a bounded number of snapshots, and can release an old one only
-after the next. The leader's own flattening keeps a chain usable. Thread: the asyncio loop.
+after the next. The leader's own flattening keeps a chain usable. A repair runs only after a
+snapshot, and a volume that cannot be mounted cannot free any space, so a few such snapshots pass.
+Each can add its volume's size to the bound. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -16,8 +18,10 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from curve_py.base import clock
+from curve_py.base.types import volume_uuid
 from curve_py.errors import NoSpaceError
 from curve_py.parsing.sizes import format_size
+from curve_py.rules import repairs
 from metaserver.domain import mirrors, quotas, schedules
 from metaserver.domain.command import Command
 from metaserver.domain.projects import project_of
@@ -152,6 +156,17 @@ def _replaces_snapshot(state: MetaState, volume: Volume, schedule_name: str) -> 
     return any(schedules.is_outlived(schedule, each, clock.now_ms()) for each in own)
 
 
+def _is_for_repair(state: MetaState, volume: Volume, snapshot_name: str) -> bool:
+    """A user can request any number of repairs, so the snapshots of earlier ones count too."""
+    if not (state.cluster and snapshot_name.startswith(repairs.SNAPSHOT_PREFIX)):
+        return False
+    uuid = volume_uuid(state.cluster.cluster_id, volume.volume_id)
+    repair = repairs.repair_of(dict(volume.labels), uuid)
+    names = (state.volumes[i].name for i in state.snapshots.find(By.VOLUME_ID, volume.volume_id))
+    taken = sum(f"@{repairs.SNAPSHOT_PREFIX}" in name for name in names)
+    return repair is not None and repair.is_open and taken < repairs.RUNS_MAX
+
+
 def _refusal(
     state: MetaState, count: Count, tenant: Tenant, demand: _Demand
 ) -> NoSpaceError | None:
@@ -199,7 +214,9 @@ def _demands(state: MetaState, command: Command[object]) -> Iterator[_Demand]:
         case BeginSnapshots(hidden=False, token=0):
             for new in command.snapshots:
                 volume = state.find_volume(new.volume_name, new.volume_id)
-                if volume and not state.find_volume(f"{volume.name}@{new.name}", 0):
+                if volume is None or state.find_volume(f"{volume.name}@{new.name}", 0):
+                    continue
+                if not _is_for_repair(state, volume, new.name):
                     replaces = _replaces_snapshot(state, volume, command.schedule)
                     yield _Demand(quotas.growth(state, volume, volume.size_bytes), volume, replaces)
         case FlattenVolume() if command.request_id:

@@ -17,7 +17,14 @@ from curve_py.base import clock
 from curve_py.base.types import volume_uuid
 from curve_py.errors import ConflictError, CurveError, CurveTimeoutError, NotLeaderError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.repairs import OUTPUT_CHARACTERS_MAX, RUNS_MAX, Repair, RepairState, repair_of
+from curve_py.rules.repairs import (
+    OUTPUT_CHARACTERS_MAX,
+    RUNS_MAX,
+    SNAPSHOT_PREFIX,
+    Repair,
+    RepairState,
+    repair_of,
+)
 from metaserver.api.convert import check_reference, request_id_of, seconds_left
 from metaserver.api.rpc import MOUNTERS, PROVISIONERS, Calls, rpc, to
 from metaserver.domain.key_scope import check_writer
@@ -104,7 +111,7 @@ class RepairCalls(Calls):
 
     async def _take_snapshot(self, request_id: bytes, volume: Volume, seconds: float) -> str:
         """Returns its name without that of the volume."""
-        stem = f"before-repair-{datetime.fromtimestamp(clock.now(), UTC):%Y%m%d-%H%M%S}"
+        stem = f"{SNAPSHOT_PREFIX}{datetime.fromtimestamp(clock.now(), UTC):%Y%m%d-%H%M%S}"
         names = (f"{stem}-{number}" if number > 1 else stem for number in count(1))
         name = next(n for n in names if not self._state.find_volume(f"{volume.name}@{n}", 0))
         wanted = BeginSnapshots(

@@ -381,7 +381,7 @@ def _transfer_summary(
     late = (e for e in overdue(state, clock.now_ms(), with_policies=False) if _is_own(state, e[0]))
     damaged = [each for each in damaged if is_visible(state, each.volume_id)]
     return transfer_pb2.TransferSummary(
-        troubled=[transfer_message(workers, each) for each in shown],
+        troubled=[transfer_message(state, workers, each) for each in shown],
         orphaned=orders_message(state, orphaned, _TROUBLES_MAX),
         damaged=map(damaged_message, damaged[-_TROUBLES_MAX:]),
         overdue=[

@@ -4,19 +4,21 @@ from __future__ import annotations
 
 import hmac
 from bisect import bisect_right
-from dataclasses import asdict
+from dataclasses import asdict, replace
+from functools import partial
 from itertools import islice
 
 from curve_py.access.credential import Credential
 from curve_py.parsing.sizes import format_size
 from curve_py.proto import transfer_pb2 as pb
 from metaserver.adapters.sealing import unseal
-from metaserver.api.convert import target_message
+from metaserver.api.convert import is_known_name, target_message
 from metaserver.domain import repositories
+from metaserver.domain.projects import project_of, without_foreign_names
 from metaserver.domain.state import MetaState
 from metaserver.features.transfers.records import ENDED_MAX, Progress, Transfer, TransferKind
 from metaserver.features.transfers.workers import Report, Workers
-from metaserver.service.acting_key import is_task_visible
+from metaserver.service.acting_key import is_task_visible, own_project
 from metaserver.service.passes import in_slices
 
 LISTED_MAX = 1000  # transfers in one page
@@ -36,16 +38,21 @@ def report_of(message: pb.TransferReport) -> Report:
     return Report(message.transfer_id, message.run, progress, message.ended)
 
 
-def transfer_message(workers: Workers, transfer: Transfer) -> pb.Transfer:
-    state, worker, progress = workers.view(transfer)
+def transfer_message(state: MetaState, workers: Workers, transfer: Transfer) -> pb.Transfer:
+    shown_state, worker, progress = workers.view(transfer)
+    url = transfer.remote.url
+    if project := own_project():
+        url = url if _is_known_remote(state, project, transfer) else ""
+        hide = partial(without_foreign_names, state, project, asked=url)
+        progress = replace(progress, error=hide(progress.error), remedy=hide(progress.remedy))
     is_backup, content = transfer.kind is TransferKind.BACKUP, transfer.content
     return pb.Transfer(
         id=transfer.transfer_id,
         kind=transfer.kind,
-        state=state,
+        state=shown_state,
         name=transfer.name,
         volume_id=transfer.snapshot_id if is_backup else transfer.volume_id,
-        url=transfer.remote.url,
+        url=url,
         schedule=transfer.schedule,
         started_at_ms=transfer.started_at_ms,
         ended_at_ms=transfer.ended_at_ms,
@@ -55,6 +62,16 @@ def transfer_message(workers: Workers, transfer: Transfer) -> pb.Transfer:
         throttling=_throttling(transfer),
         **{name: value for name, value in asdict(progress).items() if name not in _UNSHOWN},
     )
+
+
+def _is_known_remote(state: MetaState, project: str, transfer: Transfer) -> bool:
+    """A flattening and a copy from another pool have their source's name in place of a URL."""
+    remote, content = transfer.remote, transfer.content
+    if transfer.kind is TransferKind.FLATTEN or (content and content.format == "snapshot"):
+        volume = state.volumes.get(transfer.volume_id)
+        return is_known_name(remote.url, volume.origin if volume else None)
+    owner = project_of(state, remote.repository)
+    return owner is None or owner.name == project
 
 
 def _throttling(transfer: Transfer) -> str:
@@ -90,7 +107,7 @@ async def transfer_page(
         listed = [*islice(later, LISTED_MAX + ENDED_MAX), *filter(table.ended.__contains__, later)]
     following = listed[-1] if next(later, 0) else 0
     found = (table.get(each) async for each in in_slices(listed))
-    return [transfer_message(workers, each) async for each in found if each], following
+    return [transfer_message(state, workers, each) async for each in found if each], following
 
 
 def assignment_message(
@@ -99,7 +116,7 @@ def assignment_message(
     """Raises ConflictError or RefusedError if the transfer cannot run."""
     remote = repositories.resolved(state, transfer.remote)
     message = pb.TransferAssignment(
-        transfer=transfer_message(workers, transfer),
+        transfer=transfer_message(state, workers, transfer),
         run=transfer.run,
         holder=transfer.holder,
         full=transfer.full,

@@ -107,7 +107,7 @@ class TransferCalls(Calls):
                 f"There is no task with the id {transfer_id}.",
                 "See: curve task list",
             )
-        return transfer_message(self._workers, transfer)
+        return transfer_message(self._state, self._workers, transfer)
 
     @rpc(PROVISIONERS)
     async def PrepareWorker(self, request: pb.PrepareWorkerRequest, _: Any) -> Empty:

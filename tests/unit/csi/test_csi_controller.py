@@ -526,3 +526,15 @@ async def test_the_capacity_is_what_the_quotas_of_the_project_leave(
     await put_project(cluster, "shop", create=False, volume_quota=1)
     answer = await controller.GetCapacity(asking, None)
     assert answer.maximum_volume_size.value == answer.available_capacity == 0
+
+
+async def test_a_claim_beyond_the_quota_of_its_project_finds_it_exhausted(
+    cluster: Cluster, controller: Controller
+) -> None:
+    await put_project(cluster, "shop", volume_quota=1)
+    shop = {"project": "shop"}
+    first = await create(controller, "pvc", parameters=shop)
+    assert await create(controller, "pvc", parameters=shop) == first
+    with pytest.raises(NoSpaceError, match="Project 'shop'") as refused:
+        await create(controller, "more", parameters=shop)
+    assert of_curve_error(refused.value).status is grpc.StatusCode.RESOURCE_EXHAUSTED

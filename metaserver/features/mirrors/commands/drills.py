@@ -10,6 +10,7 @@ from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text
 from metaserver.domain.limits import check_name
 from metaserver.domain.log_version import LOG_0_3, since
+from metaserver.domain.projects import changes_owner
 from metaserver.domain.results import Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import MIRROR
@@ -38,6 +39,10 @@ def drill_mirror(state: MetaState, command: DrillMirror) -> MirrorCloned:
         for volume in mirrors.members(state, mirror.name).values()
         if (snapshot := mirrors.newest_snapshot(state, volume))
     }
+    for name in sources:
+        if changes_owner(state, member := name.removesuffix(command.suffix), name):
+            message = f"The name '{name}' would give a clone of '{member}' to a project."
+            refuse_invalid(message, "Give a --suffix without a dot.")
     _check_all_fit(state, sources)
     clones = (
         clone_volume(state, CloneVolume(b"", command.at_ms, "", snapshot.volume_id, name))

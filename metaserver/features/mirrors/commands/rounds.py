@@ -19,7 +19,7 @@ from metaserver.domain.limits import check_labels, check_size
 from metaserver.domain.log_version import LOG_0_3, LOG_0_4, LOG_0_5, since
 from metaserver.domain.mirror_settings import place_of
 from metaserver.domain.mirrors import need_token
-from metaserver.domain.projects import check_may_use
+from metaserver.domain.projects import changes_owner, check_may_use
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import MIRROR, NEW_VOLUME_INSIDE
@@ -138,11 +138,16 @@ def _begin_applying(state: MetaState, mirror: Mirror, command: BeginRound) -> Mi
 def _check_owners(state: MetaState, mirror: Mirror, arriving: Round) -> None:
     """The other cluster chooses the names, and settling gives them without a further check."""
     present = mirrors.members(state, mirror.name) if state.projects else {}
+    transferred = []
     for part in arriving.parts if state.projects else ():
         mirrors.check_admits(state, mirror.name, part.name)
         member = present.get(part.key)
         if pool := state.pools[member.pool_id] if member else state.pool_of_name(mirror.pool_name):
             check_may_use(state, part.name, pool)
+            if member and changes_owner(state, member.name, part.name):
+                addition = quotas.Addition(part.name, pool, member.size_bytes, present=member)
+                transferred.append(addition)
+    quotas.admit(state, *transferred)
 
 
 @since(LOG_0_3)

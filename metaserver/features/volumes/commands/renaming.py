@@ -87,7 +87,7 @@ def put_renamed(state: MetaState, volume: Volume, name: str) -> Volume:
     for volume_id, new_name in names.items():
         record = state.volumes[volume_id]
         if record.snapshot and is_transfer:
-            record = replace(record, snapshot=replace(record.snapshot, offers=()))
+            record = replace(record, snapshot=owner_changes.handed_facts(state, record, name))
         state.put_volume(replace(record, name=new_name, version=state.next_version()))
         for clone_id in list(state.snapshots.find(By.SOURCE, volume_id)):
             clone = state.volumes[clone_id]
@@ -101,7 +101,7 @@ def _new_names(state: MetaState, volume: Volume, name: str) -> dict[int, str]:
     """By id. Hidden snapshots keep their names, which contain their ids."""
     names = {volume.volume_id: name}
     for snapshot_id in sorted(state.snapshots.find(By.VOLUME_ID, volume.volume_id)):
-        names[snapshot_id] = f"{name}@{state.volumes[snapshot_id].name.partition('@')[2]}"
+        names[snapshot_id] = owner_changes.snapshot_name(state, state.volumes[snapshot_id], name)
     return names
 
 

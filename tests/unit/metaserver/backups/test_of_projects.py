@@ -5,7 +5,7 @@ import os
 import pytest
 from harness.models.bystanders import metered_cluster, request_class
 
-from curve_py.errors import ConflictError, ForbiddenError, InvalidError, NotFoundError
+from curve_py.errors import ConflictError, ForbiddenError, InvalidError, NoSpaceError, NotFoundError
 
 MIB, DAY = 1 << 20, 86400
 OWN = {"access_key_id": "id", "secret_access_key": "secret"}
@@ -220,6 +220,27 @@ async def test_a_standby_of_the_cluster_follows_a_transfer_and_falls_to_no_proje
     await cloud("CreateVolume", name="shop", size_bytes=MIB)
     await cloud.apply_round("all", 2, "shop")
     assert cloud.volume("shop-standby-1").schedules == ()
+
+
+async def test_standbys_and_drills_stay_within_the_quotas(cloud):
+    await cloud.mirror("all", "vault", follows=16 * "a")
+    await cloud("PutProject", name="shop", settings={"volume_quota": 1})
+    await refused(NoSpaceError, "Project 'shop'", cloud.apply_round("all", 1, "shop.x"))
+    await cloud.apply_round("all", 1, "x")
+    await refused(NoSpaceError, "Project 'shop'", cloud.apply_round("all", 2, "shop.x"))
+    await cloud("PutProject", name="shop", settings={"volume_quota": 2})
+    await cloud.apply_round("all", 2, "shop.x")
+    await cloud.apply_round("all", 3, "shop.y")
+    assert cloud.volume("shop.y").is_standby
+    await refused(NoSpaceError, "Project 'shop'", cloud("DrillMirror", name="all", suffix="-d"))
+
+
+async def test_a_drill_gives_no_clone_to_a_project(cloud):
+    await cloud.mirror("all", "vault", follows=16 * "a")
+    await cloud.apply_round("all", 1, "shop")
+    await refused(InvalidError, "to a project", cloud("DrillMirror", name="all", suffix=".d"))
+    await cloud("DrillMirror", name="all", suffix="-d")
+    assert cloud.volume("shop-d")
 
 
 # --- Loads and moves ------------------------------------------------------------------------------

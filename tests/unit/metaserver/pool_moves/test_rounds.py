@@ -56,7 +56,7 @@ class Site(SnapshotLeader):
             limit, is_paused = self.task.move.write_bandwidth, self.state.is_paused(self.id)
             self.freezes += is_paused and not was_paused
             was_paused = is_paused
-            self.shown[limit] = transfer_info(transfer_message(workers, self.task))
+            self.shown[limit] = transfer_info(transfer_message(self.state, workers, self.task))
             for each in self.state.volumes:
                 self.written_at.setdefault(each, self.written)
             if not is_paused:
