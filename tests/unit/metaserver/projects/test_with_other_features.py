@@ -6,9 +6,12 @@ import pytest
 from harness.models.bystanders import metered_cluster, request_class
 from harness.models.native import FakeStore
 
-from curve_py.errors import ForbiddenError, NoSpaceError
+from curve_py.errors import ConflictError, ForbiddenError, NoSpaceError
+from curve_py.proto.activity_pb2 import IoCounters
 from curve_py.proto.meta_pb2 import ATTACH_MODE_EXCLUSIVE, VOLUME_CONTENT_EXT4
 from curve_py.rules.repairs import RUNS_MAX, repair_of
+from metaserver.domain.log_version import LOG_0_6
+from metaserver.features.status.activity import ActivityMeter
 
 SIZE = 512 << 20
 COPYSETS = 2
@@ -176,3 +179,52 @@ async def test_a_projects_node_attaches_only_its_published_volumes(site):
     await site.cluster.attach("shop.db", node_id="host", header={"for_key": "host"})
     with pytest.raises(ForbiddenError):
         await site.cluster.attach("bank.db", node_id="host", header={"for_key": "host"})
+
+
+async def test_the_io_of_a_project_is_that_of_its_volumes(site, monkeypatch):
+    ids = [await site.create(name) for name in ("shop.a", "shop.b", "bank.a", "plain")]
+
+    async def counters(_):
+        rows = [{"volume_id": each, "writes": 5, "written_bytes": 500} for each in ids]
+        return {next(iter(site.state.chunkservers)): IoCounters(duration_ns=10**9, volumes=rows)}
+
+    monkeypatch.setattr(ActivityMeter, "_take_all", counters)
+    for key, expected in (("shop", [(10, 1000)]), ("", [(5, 500), (10, 1000)])):
+        uses = [each.use[0] for each in (await site.call("ListProjects", key)).projects]
+        assert [(each.write_iops, each.write_bytes_per_second) for each in uses] == expected
+
+
+async def test_the_clone_of_an_offered_share_admits_no_network_of_its_owner(site):
+    await site.call("CreateShare", name="bank.s", size_bytes=SIZE, allowed_networks=["10.9.0.0/16"])
+    await site.take("bank.s", "v1")
+    await site.call("UpdateOffers", name="bank.s@v1", projects=["shop"])
+    for pool in ("default", "second"):
+        new = {"source_name": "bank.s@v1", "name": f"shop.{pool}", "pool_name": pool}
+        clone = await site.call("CloneVolume", "shop", **new)
+        assert not site.state.shares[clone.id].allowed_networks
+
+
+async def test_a_cluster_without_projects_has_no_metric_of_them(cluster):
+    await cluster.ready()
+    await cluster.create("shop.db")
+    await cluster.call("RenameVolume", request_class("RenameVolume")(name="shop.db", new_name="a"))
+    await cluster.get(0, "/metrics")
+    await asyncio.sleep(25)
+    assert "project" not in (await cluster.get(0, "/metrics")).text
+
+
+async def test_nothing_of_projects_is_written_before_the_upgrade_is_complete(site, monkeypatch):
+    await site.create("db")
+    await site.take("db", "v1")
+    monkeypatch.setattr(site.state, "log_version", LOG_0_6)
+    key = {"name": "k", "role": "admin", "public_key": bytes(32), "project": "shop"}
+    limits = [{"used_quota_bytes": 1}, {"volume_quota": 1}, {"max_qos": {"iops": 100}}]
+    for method, fields in (
+        ("PutProject", {"name": "new", "create": True}),
+        ("CreateKey", key),
+        ("UpdateOffers", {"name": "db@v1", "projects": ["shop"]}),
+        *(("UpdatePool", {"name": "default", "settings": each}) for each in limits),
+        *(("CreatePool", {"name": "new", "settings": each}) for each in limits),
+    ):
+        with pytest.raises(ConflictError, match="upgrade is complete"):
+            await site.call(method, **fields)
