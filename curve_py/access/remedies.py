@@ -10,7 +10,7 @@ import re
 from curve_py.access.key import Role
 
 _COMMAND = re.compile(r"(?:`|: )(curve [a-z][a-z-]*(?: [a-z][a-z-]*)?)")
-_NAMES_A_KEY = re.compile(r"Ask an admin|an? (admin|provisioner|viewer)'s key")
+_NAMES_A_KEY = re.compile(r"[Aa]sk an admin|an? (admin|provisioner|viewer)'s key")
 _ANY = r"(volume|chunkserver|pool|copyset|host) (list|show)|node \S+|backup keygen"
 _ATTACHING = r"volume (attach|detach|attachments|export|unexport|resize)"
 _READING = (
