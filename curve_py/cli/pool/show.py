@@ -37,6 +37,7 @@ def run(
         output.result({"pool": asdict(pool), "space": space and asdict(space)})
         return
     texts = {
+        "failure_domain": "none" if pool.replica_count == 1 else pool.failure_domain,
         "volume_quota": pool.volume_quota or "none",
         "default_qos": qos_text(pool.default_qos) or "none",
         "max_qos": qos_text(pool.max_qos) or "none",

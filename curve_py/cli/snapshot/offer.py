@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from curve_py.base.types import ALL_PROJECTS, ENCRYPTED_LABEL
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import SnapshotArgument, receivers_text, snapshot_fields
@@ -17,7 +18,9 @@ from curve_py.errors import InvalidError
 def run(
     name: SnapshotArgument,
     to: Annotated[
-        list[str] | None, typer.Option(metavar="PROJECT", help="Add this project. Repeatable.")
+        list[str] | None,
+        typer.Option(metavar="PROJECT", help="Add this project. Repeatable."),
+        Completes.PROJECT,
     ] = None,
     to_all: Annotated[
         bool, typer.Option("--to-all", help="Offer it to all projects, also later ones.")

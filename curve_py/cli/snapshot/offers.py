@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
@@ -16,7 +17,9 @@ from curve_py.parsing.sizes import format_size
 
 def run(
     to: Annotated[
-        str, typer.Option(metavar="PROJECT", help="List only what this project may clone.")
+        str,
+        typer.Option(metavar="PROJECT", help="List only what this project may clone."),
+        Completes.PROJECT,
     ] = "",
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

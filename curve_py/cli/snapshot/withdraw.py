@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.completion import Completes
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import SnapshotArgument, receivers_text, snapshot_fields
@@ -17,6 +18,7 @@ def run(
     projects: Annotated[
         list[str] | None,
         typer.Option("--from", metavar="PROJECT", help="End only this project's. Repeatable."),
+        Completes.PROJECT,
     ] = None,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

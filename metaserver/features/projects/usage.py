@@ -121,10 +121,12 @@ class UsageMeter:
         def is_recent(count: Count) -> bool:
             return now - count.ended < max(_READ_AGE_SECONDS, _REST_FACTOR * count.seconds)
 
-        reading = asyncio.create_task(self.read_io())
-        with contextlib.suppress(CurveTimeoutError):
-            await self.count_that(is_recent, _READ_SECONDS)
-        return self.last, await reading
+        async def await_count() -> None:
+            with contextlib.suppress(CurveTimeoutError):
+                await self.count_that(is_recent, _READ_SECONDS)
+
+        _, io = await asyncio.gather(await_count(), self.read_io())
+        return self.last, io
 
     async def read_io(self) -> Io:
         state = self._replicator.state

@@ -27,6 +27,7 @@ MAY_READ = {
         "AssessLoss",
         "GetHistory",
         "ReadMetadata",
+        "duty UsageMeter.run",
     },
     "volumes": {
         "AssessLoss",
@@ -50,6 +51,7 @@ MAY_READ = {
         "duty PolicyKeeper.run",
         "duty Pruning.run",
         "duty Schedules.run",
+        "duty UsageMeter.run",
         "duty VolumeMetrics.while_leading",
     },
     # The unfinished ones, of which a cluster at rest has none.
