@@ -521,3 +521,5 @@ class MetaState:
     def drop_deletion(self, deletion: Deletion) -> None:
         del self.deletions[deletion.volume_id]
         del self._deletions_of_pool[deletion.pool_id][deletion.volume_id]
+        if not self._deletions_of_pool[deletion.pool_id]:
+            del self._deletions_of_pool[deletion.pool_id]
