@@ -241,13 +241,18 @@ class AdminServicer(ChunkserverAdminServicer):
             raise InvalidError("The request names no change.")
         member = self._member(getattr(request, change))
         done = await self._store.change_members(
-            request.copyset_id, change, member, request.voters_min
+            request.copyset_id, change, member, request.voters_min, request.config_index
         )
         return message_from(
             pb.ChangeMembersResponse,
             done,
             leader_store_id=b"" if done.applied else done.leader or b"",
         )
+
+    async def ObeyTies(self, request: pb.ObeyTiesRequest, _: Any) -> pb.ObeyTiesResponse:
+        self._check(request.header, request.store_id)
+        ties = [(t.copyset_id, t.term, self._member(t.other_store_id)) for t in request.ties]
+        return pb.ObeyTiesResponse(passed_copyset_ids=(await self._store.break_ties(ties)).passed)
 
     async def RemoveReplica(
         self, request: pb.RemoveReplicaRequest, _: Any

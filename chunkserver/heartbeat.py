@@ -314,6 +314,7 @@ class Heartbeats:
         )
         self._reported_refusals += refusals.count
         self._is_crowded = answer.crowded
+        native.set_tie_pools(list(answer.tie_pool_ids))
         if answer.expects_space:
             native.expect_space(_EXPECT_SPACE_SECONDS + self._interval_seconds)
         self._seen_mark = answer.mark

@@ -29,6 +29,7 @@ from chunkserver.reopening import ChunkserverFiles
 from chunkserver.scrub_deadline import ScrubDeadline
 from chunkserver.settings import ChunkserverSettings
 from chunkserver.store import Store, format_store, open_store, was_complete
+from chunkserver.ties import TieRequests
 from curve_py.access.credential import Credential
 from curve_py.base import supervisor
 from curve_py.base.types import uuid_text
@@ -179,10 +180,13 @@ async def serve(
     beating: asyncio.Task[FencedError | ExistsError] | None = None
     misses = MissReports(native, client)
     store.on_misses = misses.add
+    ties = TieRequests(native, client)
+    store.on_ties = ties.add
     loops = [
         instance.attach_to(client),
         supervisor.keep(credential.follow, store.set_keyring),
         supervisor.keep(misses.run),
+        supervisor.keep(ties.run),
     ]
     try:
         http_address = await http.start(settings.http_listen, credential)

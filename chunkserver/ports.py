@@ -14,6 +14,7 @@ from typing import Any, NamedTuple, Protocol
 
 LayerItem = tuple[int, int, int, int, int]  # copyset, volume, snapshot, serial, chunks of a base
 Miss = tuple[int, int, int, int]  # base, chunk, offset in the chunk, size
+Tie = tuple[int, int, bytes]  # copyset, term, the store of the other voter
 
 
 class IdOrder(NamedTuple):
@@ -163,6 +164,14 @@ class Missed:
 
 
 @dataclass(frozen=True, slots=True)
+class TiesDone:
+    """Answer to `break_ties`: the copysets in which the order can no longer take effect."""
+
+    ticket: int
+    passed: list[int]
+
+
+@dataclass(frozen=True, slots=True)
 class Stopped:
     """With `error`, a sentence: the store is out of service, its thread goes on and says so.
 
@@ -183,6 +192,7 @@ StoreAnswer = (
     | TransferDone
     | CheckDone
     | TraceDone
+    | TiesDone
 )
 
 
@@ -342,7 +352,9 @@ class NativeStore(Protocol):
         """R1: replicas without configuration and vote. Ticket, then FormDone."""
         ...
 
-    def change_members(self, copyset: int, change: str, store_id: bytes, voters_min: int) -> int:
+    def change_members(
+        self, copyset: int, change: str, store_id: bytes, voters_min: int, config_index: int
+    ) -> int:
         """`change`: add_learner, promote, remove, evict, prefer. Ticket, then MembersDone."""
         ...
 
@@ -352,6 +364,14 @@ class NativeStore(Protocol):
 
     def write_off(self, copyset: int, step: str, lost: list[bytes], term: int) -> int:
         """`step`: hold, lead, admit, abandon, lead_alone. Ticket, then WriteOffDone."""
+        ...
+
+    def set_tie_pools(self, pool_ids: list[int]) -> None:
+        """R28: the pools whose replicas ask to go on alone, by the event "Tied"."""
+        ...
+
+    def break_ties(self, ties: list[Tie]) -> int:
+        """Ticket, then TiesDone."""
         ...
 
     def transfer(self, copyset: int, store_id: bytes) -> int:

@@ -30,6 +30,8 @@ from chunkserver.ports import (
     NativeStore,
     RemoveDone,
     StoreAnswer,
+    Tie,
+    TiesDone,
     TraceDone,
     TransferDone,
     VolumePart,
@@ -215,6 +217,7 @@ class Store:
         self.is_started = False
         self.failure = ""  # why it is out of service, in one sentence
         self.on_misses: Callable[[list[Miss]], None] = lambda _: None
+        self.on_ties: Callable[[list[Tie]], None] = lambda _: None
         self._peers_thread = ThreadPoolExecutor(1)  # one, so that the tables keep their order
 
     async def set_peers(self, peers: list[tuple[bytes, str]]) -> None:
@@ -291,12 +294,17 @@ class Store:
         return done
 
     async def change_members(
-        self, copyset: int, change: str, store_id: bytes, voters_min: int
+        self, copyset: int, change: str, store_id: bytes, voters_min: int, config_index: int
     ) -> MembersDone:
         """Answered once committed, or when it is clear why not. Raises CurveError."""
         done: MembersDone = await self._ticket(
-            self.native.change_members(copyset, change, store_id, voters_min)
+            self.native.change_members(copyset, change, store_id, voters_min, config_index)
         )
+        return done
+
+    async def break_ties(self, ties: list[Tie]) -> TiesDone:
+        """Answered at once. Raises CurveError."""
+        done: TiesDone = await self._ticket(self.native.break_ties(ties))
         return done
 
     async def remove_replica(self, copyset: int, config_index: int, leader_term: int) -> RemoveDone:
@@ -419,6 +427,10 @@ class Store:
                 self._answer(TraceDone(*fields))
             case "Missed":
                 self.on_misses(Missed(*fields).misses)
+            case "Tied":
+                self.on_ties(*fields)
+            case "TiesDone":
+                self._answer(TiesDone(*fields))
             case "Failed":
                 ticket, reason = fields
                 future = self._waiting.get(ticket)

@@ -98,6 +98,9 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
     cdef cppclass LayerName:
         uint64_t volume, serial
         cbool is_snapshot
+    cdef cppclass Tie:
+        uint64_t copyset, term
+        StoreId other
     cdef cppclass Miss:
         uint64_t base
         uint32_t chunk, offset_bytes, bytes
@@ -135,6 +138,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         uint64_t config_index
         WriteOffOutcome write_off
         vector[Miss] misses
+        vector[Tie] ties
         int result
         string bytes
     cdef cppclass SyncLimits:
@@ -244,6 +248,8 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         uint64_t change_members(const MemberOrder& order)
         uint64_t remove_replica(uint64_t copyset, uint64_t config_index, uint64_t leader_term)
         uint64_t write_off(const WriteOffOrder& order)
+        void set_tie_pools(const vector[uint32_t]& pools)
+        uint64_t break_ties(const vector[Tie]& orders)
         void set_limits(const SyncLimits& limits)
         void checkpoint()
         ServerStatus status(cbool with_copysets)
@@ -287,7 +293,8 @@ cdef extern from "curve_py/_native/store_glue.h" namespace "curve::glue" nogil:
     cbool store_dump_wal(const string& wal, const string& data, int descriptor, Error& error)
     int event_type(const StoreEvent& event)
     int role_number(const CopysetStatus& status)
-    MemberOrder member_order(uint64_t copyset, int change, const StoreId& store, uint32_t voters_min)
+    MemberOrder member_order(uint64_t copyset, int change, const StoreId& store, uint32_t voters_min,
+                             uint64_t config_index)
     WriteOffOrder write_off_order(uint64_t copyset, int step, const vector[StoreId]& lost, uint64_t term)
     LayerOrder layer_order(int step, const vector[LayerItem]& items, uint64_t hold_id, uint64_t hold_ns, uint64_t version)
     IdOrder id_order(int step, uint64_t version, const vector[uint64_t]& copysets, const vector[uint64_t]& dead,
@@ -330,6 +337,11 @@ cdef list _member_ids(const StoreEvent& event, int role):
     cdef vector[StoreId] ids = members_of(event, role)
     cdef size_t i
     return [_from_id(ids[i]) for i in range(ids.size())]
+
+
+cdef list _ties(const vector[Tie]& ties):
+    cdef size_t i
+    return [(ties[i].copyset, ties[i].term, _from_id(ties[i].other)) for i in range(ties.size())]
 
 
 cdef list _misses(const vector[Miss]& misses):
@@ -727,6 +739,10 @@ cdef class StoreServer:
                 out.append(("Missed", _misses(events[i].misses)))
             elif kind == 13:
                 out.append(("AnnexDone", events[i].ticket, -events[i].result, events[i].bytes))
+            elif kind == 14:
+                out.append(("Tied", _ties(events[i].ties)))
+            elif kind == 15:
+                out.append(("TiesDone", events[i].ticket, list(events[i].done)))
             else:
                 out.append(("Stopped", events[i].error.decode() or None))
         return out
@@ -854,11 +870,12 @@ cdef class StoreServer:
         cdef vector[uint64_t] ids = copysets
         return self._open().join(ids, again)
 
-    def change_members(self, uint64_t copyset, str change, bytes store_id, uint32_t voters_min):
+    def change_members(self, uint64_t copyset, str change, bytes store_id, uint32_t voters_min,
+                       uint64_t config_index):
         if change not in _CHANGES:
             raise InvalidError(f"There is no member change {change!r}.")
         cdef int number = _CHANGES[change]
-        return self._open().change_members(member_order(copyset, number, _to_id(store_id), voters_min))
+        return self._open().change_members(member_order(copyset, number, _to_id(store_id), voters_min, config_index))
 
     def remove_replica(self, uint64_t copyset, uint64_t config_index, uint64_t leader_term):
         return self._open().remove_replica(copyset, config_index, leader_term)
@@ -868,6 +885,18 @@ cdef class StoreServer:
         for store in lost:
             stores.push_back(_to_id(store))
         return self._open().write_off(write_off_order(copyset, _WRITE_OFF_STEPS.index(step), stores, term))
+
+    def set_tie_pools(self, list pool_ids):
+        cdef vector[uint32_t] pools = pool_ids
+        self._open().set_tie_pools(pools)
+
+    def break_ties(self, list ties):
+        cdef vector[Tie] orders
+        cdef Tie order
+        for order.copyset, order.term, other in ties:
+            order.other = _to_id(other)
+            orders.push_back(order)
+        return self._open().break_ties(orders)
 
     def set_limits(self, uint64_t sync_bytes_per_second, uint32_t syncs_at_once):
         cdef SyncLimits limits

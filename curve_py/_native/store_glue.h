@@ -191,8 +191,8 @@ inline std::vector<uint64_t> latency_counts(const base::Latency& latency) {
 }
 inline int event_type(const copyset::StoreEvent& event) { return static_cast<int>(event.type); }
 inline copyset::MemberOrder member_order(CopysetId copyset, int change, const StoreId& store,
-                                         uint32_t voters_min) {
-  return {copyset, static_cast<copyset::MemberChange>(change), store, voters_min};
+                                         uint32_t voters_min, Index config_index) {
+  return {copyset, static_cast<copyset::MemberChange>(change), store, voters_min, config_index};
 }
 inline copyset::WriteOffOrder write_off_order(CopysetId copyset, int step,
                                               const std::vector<StoreId>& lost, Term term) {

@@ -295,7 +295,7 @@ class JoinCopysetsResponse(_message.Message):
     def __init__(self, copyset_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ChangeMembersRequest(_message.Message):
-    __slots__ = ("header", "store_id", "copyset_id", "add_learner", "promote", "remove", "prefer", "evict", "voters_min")
+    __slots__ = ("header", "store_id", "copyset_id", "add_learner", "promote", "remove", "prefer", "evict", "voters_min", "config_index")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
     COPYSET_ID_FIELD_NUMBER: _ClassVar[int]
@@ -305,6 +305,7 @@ class ChangeMembersRequest(_message.Message):
     PREFER_FIELD_NUMBER: _ClassVar[int]
     EVICT_FIELD_NUMBER: _ClassVar[int]
     VOTERS_MIN_FIELD_NUMBER: _ClassVar[int]
+    CONFIG_INDEX_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     store_id: bytes
     copyset_id: int
@@ -314,7 +315,24 @@ class ChangeMembersRequest(_message.Message):
     prefer: bytes
     evict: bytes
     voters_min: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., copyset_id: _Optional[int] = ..., add_learner: _Optional[bytes] = ..., promote: _Optional[bytes] = ..., remove: _Optional[bytes] = ..., prefer: _Optional[bytes] = ..., evict: _Optional[bytes] = ..., voters_min: _Optional[int] = ...) -> None: ...
+    config_index: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., copyset_id: _Optional[int] = ..., add_learner: _Optional[bytes] = ..., promote: _Optional[bytes] = ..., remove: _Optional[bytes] = ..., prefer: _Optional[bytes] = ..., evict: _Optional[bytes] = ..., voters_min: _Optional[int] = ..., config_index: _Optional[int] = ...) -> None: ...
+
+class ObeyTiesRequest(_message.Message):
+    __slots__ = ("header", "store_id", "ties")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
+    TIES_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    store_id: bytes
+    ties: _containers.RepeatedCompositeFieldContainer[_common_pb2.Tie]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., ties: _Optional[_Iterable[_Union[_common_pb2.Tie, _Mapping]]] = ...) -> None: ...
+
+class ObeyTiesResponse(_message.Message):
+    __slots__ = ("passed_copyset_ids",)
+    PASSED_COPYSET_IDS_FIELD_NUMBER: _ClassVar[int]
+    passed_copyset_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, passed_copyset_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ChangeMembersResponse(_message.Message):
     __slots__ = ("applied", "leader_store_id", "busy", "config_index", "voters", "learners")

@@ -76,6 +76,11 @@ class ChunkserverAdminStub:
                 request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.ChangeMembersRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.ChangeMembersResponse.FromString,
                 _registered_method=True)
+        self.ObeyTies = channel.unary_unary(
+                '/curve.v1.ChunkserverAdmin/ObeyTies',
+                request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.ObeyTiesRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.ObeyTiesResponse.FromString,
+                _registered_method=True)
         self.RemoveReplica = channel.unary_unary(
                 '/curve.v1.ChunkserverAdmin/RemoveReplica',
                 request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.RemoveReplicaRequest.SerializeToString,
@@ -227,6 +232,13 @@ class ChunkserverAdminServicer:
 
     def ChangeMembers(self, request, context):
         """One change of a copyset's members, or of its preferred leader, by its leader. Answered once committed.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ObeyTies(self, request, context):
+        """Lets the store's replicas go on without their other voter (R28). It is repeated until the answer names the copyset.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -407,6 +419,11 @@ def add_ChunkserverAdminServicer_to_server(servicer, server):
                     servicer.ChangeMembers,
                     request_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.ChangeMembersRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_chunkserver__pb2.ChangeMembersResponse.SerializeToString,
+            ),
+            'ObeyTies': grpc.unary_unary_rpc_method_handler(
+                    servicer.ObeyTies,
+                    request_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.ObeyTiesRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_chunkserver__pb2.ObeyTiesResponse.SerializeToString,
             ),
             'RemoveReplica': grpc.unary_unary_rpc_method_handler(
                     servicer.RemoveReplica,
@@ -720,6 +737,33 @@ class ChunkserverAdmin:
             '/curve.v1.ChunkserverAdmin/ChangeMembers',
             curve__py_dot_proto_dot_chunkserver__pb2.ChangeMembersRequest.SerializeToString,
             curve__py_dot_proto_dot_chunkserver__pb2.ChangeMembersResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ObeyTies(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.ChunkserverAdmin/ObeyTies',
+            curve__py_dot_proto_dot_chunkserver__pb2.ObeyTiesRequest.SerializeToString,
+            curve__py_dot_proto_dot_chunkserver__pb2.ObeyTiesResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -192,6 +192,16 @@ class PeerLag(_message.Message):
     syncing: bool
     def __init__(self, store_id: _Optional[bytes] = ..., lag_entries: _Optional[int] = ..., role: _Optional[_Union[MemberRole, str]] = ..., active: _Optional[bool] = ..., syncing: _Optional[bool] = ...) -> None: ...
 
+class Tie(_message.Message):
+    __slots__ = ("copyset_id", "term", "other_store_id")
+    COPYSET_ID_FIELD_NUMBER: _ClassVar[int]
+    TERM_FIELD_NUMBER: _ClassVar[int]
+    OTHER_STORE_ID_FIELD_NUMBER: _ClassVar[int]
+    copyset_id: int
+    term: int
+    other_store_id: bytes
+    def __init__(self, copyset_id: _Optional[int] = ..., term: _Optional[int] = ..., other_store_id: _Optional[bytes] = ...) -> None: ...
+
 class ReplicaReport(_message.Message):
     __slots__ = ("copyset_id", "role", "term", "leader_store_id", "commit_index", "applied_index", "last_index", "peers", "config_index", "config_committed", "damaged", "used_bytes", "sync_bytes_done", "sync_bytes_total", "contradicted", "blocked_ms")
     COPYSET_ID_FIELD_NUMBER: _ClassVar[int]

@@ -81,6 +81,7 @@ class MoveReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     MOVE_REASON_BALANCE: _ClassVar[MoveReason]
     MOVE_REASON_CLASS: _ClassVar[MoveReason]
     MOVE_REASON_COUNT: _ClassVar[MoveReason]
+    MOVE_REASON_RETURN: _ClassVar[MoveReason]
 
 class MoveStep(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -89,6 +90,7 @@ class MoveStep(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     MOVE_STEP_FILL: _ClassVar[MoveStep]
     MOVE_STEP_REMOVE: _ClassVar[MoveStep]
     MOVE_STEP_CANCEL: _ClassVar[MoveStep]
+    MOVE_STEP_DEMOTE: _ClassVar[MoveStep]
 
 class AttachMode(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -153,11 +155,13 @@ MOVE_REASON_DOMAIN: MoveReason
 MOVE_REASON_BALANCE: MoveReason
 MOVE_REASON_CLASS: MoveReason
 MOVE_REASON_COUNT: MoveReason
+MOVE_REASON_RETURN: MoveReason
 MOVE_STEP_UNSPECIFIED: MoveStep
 MOVE_STEP_JOIN: MoveStep
 MOVE_STEP_FILL: MoveStep
 MOVE_STEP_REMOVE: MoveStep
 MOVE_STEP_CANCEL: MoveStep
+MOVE_STEP_DEMOTE: MoveStep
 ATTACH_MODE_UNSPECIFIED: AttachMode
 ATTACH_MODE_EXCLUSIVE: AttachMode
 ATTACH_MODE_SHARED: AttachMode
@@ -786,7 +790,7 @@ class DataRefusals(_message.Message):
     def __init__(self, count: _Optional[int] = ..., peer: _Optional[str] = ..., reason: _Optional[str] = ..., volume_id: _Optional[int] = ..., epoch: _Optional[int] = ...) -> None: ...
 
 class HeartbeatResponse(_message.Message):
-    __slots__ = ("topology_version", "report_known", "hand_overs", "crowded", "mark", "metadata_progress", "expects_space")
+    __slots__ = ("topology_version", "report_known", "hand_overs", "crowded", "mark", "metadata_progress", "expects_space", "tie_pool_ids")
     TOPOLOGY_VERSION_FIELD_NUMBER: _ClassVar[int]
     REPORT_KNOWN_FIELD_NUMBER: _ClassVar[int]
     HAND_OVERS_FIELD_NUMBER: _ClassVar[int]
@@ -794,6 +798,7 @@ class HeartbeatResponse(_message.Message):
     MARK_FIELD_NUMBER: _ClassVar[int]
     METADATA_PROGRESS_FIELD_NUMBER: _ClassVar[int]
     EXPECTS_SPACE_FIELD_NUMBER: _ClassVar[int]
+    TIE_POOL_IDS_FIELD_NUMBER: _ClassVar[int]
     topology_version: int
     report_known: int
     hand_overs: _containers.RepeatedCompositeFieldContainer[HandOver]
@@ -801,7 +806,20 @@ class HeartbeatResponse(_message.Message):
     mark: bytes
     metadata_progress: bytes
     expects_space: bool
-    def __init__(self, topology_version: _Optional[int] = ..., report_known: _Optional[int] = ..., hand_overs: _Optional[_Iterable[_Union[HandOver, _Mapping]]] = ..., crowded: _Optional[bool] = ..., mark: _Optional[bytes] = ..., metadata_progress: _Optional[bytes] = ..., expects_space: _Optional[bool] = ...) -> None: ...
+    tie_pool_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, topology_version: _Optional[int] = ..., report_known: _Optional[int] = ..., hand_overs: _Optional[_Iterable[_Union[HandOver, _Mapping]]] = ..., crowded: _Optional[bool] = ..., mark: _Optional[bytes] = ..., metadata_progress: _Optional[bytes] = ..., expects_space: _Optional[bool] = ..., tie_pool_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class BreakTiesRequest(_message.Message):
+    __slots__ = ("header", "cluster_id", "store_id", "ties")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
+    TIES_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    cluster_id: bytes
+    store_id: bytes
+    ties: _containers.RepeatedCompositeFieldContainer[_common_pb2.Tie]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster_id: _Optional[bytes] = ..., store_id: _Optional[bytes] = ..., ties: _Optional[_Iterable[_Union[_common_pb2.Tie, _Mapping]]] = ...) -> None: ...
 
 class HandOver(_message.Message):
     __slots__ = ("copyset_id", "to_store_id")
@@ -890,7 +908,7 @@ class Pool(_message.Message):
     def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., copyset_count: _Optional[int] = ..., replica_count: _Optional[int] = ..., state: _Optional[_Union[PoolState, str]] = ..., created_at_ms: _Optional[int] = ..., volume_count: _Optional[int] = ..., store_ids: _Optional[_Iterable[bytes]] = ..., failure_domain: _Optional[str] = ..., copysets_sharing_server: _Optional[int] = ..., copysets_sharing_zone: _Optional[int] = ..., shared_servers: _Optional[_Iterable[str]] = ..., shared_zones: _Optional[_Iterable[str]] = ..., server_count: _Optional[int] = ..., zone_count: _Optional[int] = ..., auto_grow: _Optional[bool] = ..., copysets_forming: _Optional[int] = ..., advised_copyset_count: _Optional[int] = ..., settings: _Optional[_Union[PoolSettings, _Mapping]] = ..., provisioned_bytes: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., provisionable_bytes: _Optional[int] = ..., trash_count: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., replicas_misplaced: _Optional[int] = ..., replicas_fewest: _Optional[int] = ..., replicas_most: _Optional[int] = ..., locality: _Optional[str] = ..., used_bytes: _Optional[int] = ..., free_bytes: _Optional[int] = ..., disk_free_bytes: _Optional[int] = ...) -> None: ...
 
 class PoolSettings(_message.Message):
-    __slots__ = ("disk_class", "quota_bytes", "overcommit_percent", "trash_seconds", "used_quota_bytes", "volume_quota", "default_qos", "max_qos")
+    __slots__ = ("disk_class", "quota_bytes", "overcommit_percent", "trash_seconds", "used_quota_bytes", "volume_quota", "default_qos", "max_qos", "min_replicas")
     DISK_CLASS_FIELD_NUMBER: _ClassVar[int]
     QUOTA_BYTES_FIELD_NUMBER: _ClassVar[int]
     OVERCOMMIT_PERCENT_FIELD_NUMBER: _ClassVar[int]
@@ -899,6 +917,7 @@ class PoolSettings(_message.Message):
     VOLUME_QUOTA_FIELD_NUMBER: _ClassVar[int]
     DEFAULT_QOS_FIELD_NUMBER: _ClassVar[int]
     MAX_QOS_FIELD_NUMBER: _ClassVar[int]
+    MIN_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     disk_class: str
     quota_bytes: int
     overcommit_percent: int
@@ -907,7 +926,8 @@ class PoolSettings(_message.Message):
     volume_quota: int
     default_qos: _qos_pb2.QosLimits
     max_qos: _qos_pb2.QosLimits
-    def __init__(self, disk_class: _Optional[str] = ..., quota_bytes: _Optional[int] = ..., overcommit_percent: _Optional[int] = ..., trash_seconds: _Optional[int] = ..., used_quota_bytes: _Optional[int] = ..., volume_quota: _Optional[int] = ..., default_qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ..., max_qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ...) -> None: ...
+    min_replicas: int
+    def __init__(self, disk_class: _Optional[str] = ..., quota_bytes: _Optional[int] = ..., overcommit_percent: _Optional[int] = ..., trash_seconds: _Optional[int] = ..., used_quota_bytes: _Optional[int] = ..., volume_quota: _Optional[int] = ..., default_qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ..., max_qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ..., min_replicas: _Optional[int] = ...) -> None: ...
 
 class UpdatePoolRequest(_message.Message):
     __slots__ = ("header", "name", "settings", "replica_count", "failure_domain", "accept_risk", "locality")

@@ -571,6 +571,11 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_transfer__pb2.ReportMissesRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_transfer__pb2.ReportMissesResponse.FromString,
                 _registered_method=True)
+        self.BreakTies = channel.unary_unary(
+                '/curve.v1.MetaService/BreakTies',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.BreakTiesRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
         self.SetPolicy = channel.unary_unary(
                 '/curve.v1.MetaService/SetPolicy',
                 request_serializer=curve__py_dot_proto_dot_policy__pb2.SetPolicyRequest.SerializeToString,
@@ -1453,6 +1458,13 @@ class MetaServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def BreakTies(self, request, context):
+        """A chunkserver calls this, again and again, while replicas wait for their only other voter (R28). ObeyTies grants it.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def SetPolicy(self, request, context):
         """Policies (policy.proto). A change is answered once the volumes have their new schedules.
         """
@@ -2217,6 +2229,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.ReportMisses,
                     request_deserializer=curve__py_dot_proto_dot_transfer__pb2.ReportMissesRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_transfer__pb2.ReportMissesResponse.SerializeToString,
+            ),
+            'BreakTies': grpc.unary_unary_rpc_method_handler(
+                    servicer.BreakTies,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.BreakTiesRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
             ),
             'SetPolicy': grpc.unary_unary_rpc_method_handler(
                     servicer.SetPolicy,
@@ -5207,6 +5224,33 @@ class MetaService:
             '/curve.v1.MetaService/ReportMisses',
             curve__py_dot_proto_dot_transfer__pb2.ReportMissesRequest.SerializeToString,
             curve__py_dot_proto_dot_transfer__pb2.ReportMissesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def BreakTies(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/BreakTies',
+            curve__py_dot_proto_dot_meta__pb2.BreakTiesRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
             options,
             channel_credentials,
             insecure,

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
@@ -38,6 +38,7 @@ from metaserver.domain.ports import (
 )
 from metaserver.domain.state import MetaState
 from metaserver.features.chunkservers.records import Chunkserver
+from metaserver.features.replicas.records import Tie
 
 _WRITE_OFF_STEPS = {
     WriteOffStep.HOLD: pb.WRITE_OFF_STEP_HOLD,
@@ -235,10 +236,14 @@ class GrpcChunkserverGateway:
         copyset_id: int,
         change: tuple[MemberChange, bytes],
         voters_min: int,
+        config_index: int = 0,
     ) -> ChangeOutcome:
         kind, subject = change
         request = pb.ChangeMembersRequest(
-            store_id=store_id, copyset_id=copyset_id, voters_min=voters_min
+            store_id=store_id,
+            copyset_id=copyset_id,
+            voters_min=voters_min,
+            config_index=config_index,
         )
         setattr(request, kind.value, subject)
         answer = await self._call(address, "ChangeMembers", request, _CALL_SECONDS)
@@ -248,7 +253,17 @@ class GrpcChunkserverGateway:
             answer.busy,
             tuple(answer.voters),
             tuple(answer.learners),
+            answer.config_index,
         )
+
+    async def obey_ties(
+        self, address: str, store_id: bytes, orders: Sequence[Tie]
+    ) -> Sequence[int]:
+        request = pb.ObeyTiesRequest(store_id=store_id)
+        for each in orders:
+            request.ties.add(copyset_id=each.copyset_id, term=each.term, other_store_id=each.other)
+        answer = await self._call(address, "ObeyTies", request, _CALL_SECONDS)
+        return tuple(answer.passed_copyset_ids)
 
     async def remove_replica(
         self, address: str, store_id: bytes, copyset_id: int, config_index: int, leader_term: int

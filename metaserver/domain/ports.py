@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Protocol
 from curve_py.access.keyring import Keyring
 from curve_py.base.chart import RECOVERING, by_place
 from metaserver.features.members.records import Member
+from metaserver.features.replicas.records import Tie
 
 if TYPE_CHECKING:
     from curve_py.proto.common_pb2 import ReplicaDifference, ScrubStatus, StoreTrace
@@ -247,6 +248,7 @@ class ChangeOutcome:
     busy: str = ""
     voters: tuple[bytes, ...] = ()  # of the configuration in force there
     learners: tuple[bytes, ...] = ()  # of the same
+    config_index: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -373,8 +375,15 @@ class ChunkserverGateway(Protocol):
         copyset_id: int,
         change: tuple[MemberChange, bytes],
         voters_min: int,
+        config_index: int = 0,
     ) -> ChangeOutcome:
         """Asked of the leader; answered once committed."""
+        ...
+
+    async def obey_ties(
+        self, address: str, store_id: bytes, orders: Sequence[Tie]
+    ) -> Sequence[int]:
+        """Returns the copysets in which the order can no longer take effect (R28)."""
         ...
 
     async def remove_replica(

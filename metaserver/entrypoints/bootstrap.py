@@ -354,7 +354,7 @@ def assemble(
             Headroom(replicator, gateway, health),
             revoking.revoke_keys_of_missing_pool,
         ),
-        ReplicaCalls(*base, journal, workers),
+        ReplicaCalls(*base, journal, workers, recovery.ties),
         LossCalls(*base, write_offs),
         SecurityCalls(*base, security),
         JoinCalls(*base, keys, tokens),

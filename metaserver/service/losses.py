@@ -258,6 +258,8 @@ class Evidence:
         """During a move, only the copyset itself knows which of these are its voters."""
         replicas = frozenset(copyset.replicas)
         yield replicas
+        if copyset.doubted:  # either may have gone on alone (R28)
+            yield from (frozenset({each}) for each in replicas)
         if move := self.tables.moves.get(copyset.copyset_id):
             widest = replicas | {move.target} if move.listed else replicas
             yield widest

@@ -11,14 +11,14 @@ curve_library(copyset
           fitness/disk_gauge.cc fitness/fitness.cc
           frontend/fair_queues.cc frontend/frontend.cc frontend/load_waits.cc frontend/merges.cc frontend/reads.cc frontend/sessions.cc frontend/trace.cc frontend/writes.cc
           scrub/chunk_digest.cc scrub/comparisons.cc scrub/reconciler.cc scrub/restorer.cc scrub/scrubber.cc scrub/volume_checks.cc
-          control/fencing.cc control/layer_orders.cc control/membership.cc
+          control/fencing.cc control/layer_orders.cc control/membership.cc control/ties.cc
           server/device_watchdog.cc server/listener.cc server/parts.cc server/recovery.cc server/server.cc server/status.cc
   DEPS replica chunkstore wal wire raft io base)
 
 curve_test(copyset_test
   SOURCES backfill/budget_test.cc backfill/fill_test.cc backfill/journal_test.cc backfill/page_refills_test.cc
           backfill/job_pace_test.cc backfill/refill_test.cc
-          control/membership_test.cc control/pruning_test.cc control/write_off_test.cc
+          control/membership_test.cc control/pruning_test.cc control/ties_test.cc control/write_off_test.cc
           fitness/fitness_test.cc flush/background_test.cc frontend/fair_queues_test.cc
           frontend/io_meter_test.cc frontend/near_test.cc frontend/rounds_test.cc frontend/skipping_test.cc layers/layers_test.cc
           layers/loading_test.cc layers/packing_test.cc repair/repair_load_test.cc

@@ -53,7 +53,9 @@ Result<std::unique_ptr<StoreNode>> StoreNode::open(const StorePaths& paths,
   if (!loop) return loop.error();
   auto state = std::make_unique<State>();
   state->thread = std::make_unique<io::LoopThread>(std::move(*loop));
-  auto server = StoreServer::open(state->thread->loop(), state->pool, paths, secret, options);
+  ServerOptions supervised = options;
+  supervised.raft.awaits_tie_pools = true;
+  auto server = StoreServer::open(state->thread->loop(), state->pool, paths, secret, supervised);
   if (!server) return server.error();
   state->server = std::move(*server);
   auto bound = state->server->listen({listen});
@@ -66,6 +68,9 @@ Result<std::unique_ptr<StoreNode>> StoreNode::open(const StorePaths& paths,
   });
   state->server->on_misses([raw](std::vector<Miss> misses) {
     raw->events.push({.type = StoreEventType::kMissed, .misses = std::move(misses)});
+  });
+  state->server->on_ties([raw](std::vector<Tie> ties) {
+    raw->events.push({.type = StoreEventType::kTied, .ties = std::move(ties)});
   });
   return std::unique_ptr<StoreNode>(new StoreNode(std::move(state)));
 }
@@ -366,6 +371,20 @@ uint64_t StoreNode::write_off(const WriteOffOrder& order) {
     state_->events.push({.type = StoreEventType::kWriteOffDone,
                          .ticket = ticket,
                          .write_off = state_->server->write_off(order)});
+  });
+  return ticket;
+}
+
+void StoreNode::set_tie_pools(const std::vector<uint32_t>& pools) {
+  state_->thread->call([this, pools] { state_->server->set_tie_pools(pools); });
+}
+
+uint64_t StoreNode::break_ties(const std::vector<Tie>& orders) {
+  const uint64_t ticket = state_->next_ticket++;
+  state_->thread->call([=, this] {
+    state_->events.push({.type = StoreEventType::kTiesDone,
+                         .ticket = ticket,
+                         .done = state_->server->break_ties(orders)});
   });
   return ticket;
 }

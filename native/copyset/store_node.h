@@ -26,6 +26,8 @@ enum class StoreEventType : uint8_t {
   kFeaturesDone,  // `applied`: enabled
   kMissed,        // has no ticket
   kAnnexDone,
+  kTied,      // has no ticket
+  kTiesDone,  // `done`: as Ties::obey returns them
 };
 struct StoreEvent {
   StoreEventType type = StoreEventType::kStopped;
@@ -43,6 +45,7 @@ struct StoreEvent {
   TraceReport trace = {};   // kTraceDone
   WriteOffOutcome write_off = {};
   std::vector<Miss> misses = {};
+  std::vector<Tie> ties = {};
   int32_t result = 0;  // kAnnexDone: 0 or -errno
   std::string bytes = {};
 };
@@ -92,6 +95,8 @@ class StoreNode {
   uint64_t change_members(const MemberOrder& order);
   uint64_t remove_replica(CopysetId copyset, Index config_index, Term leader_term);
   uint64_t write_off(const WriteOffOrder& order);
+  void set_tie_pools(const std::vector<uint32_t>& pools);
+  uint64_t break_ties(const std::vector<Tie>& orders);
   void set_limits(const SyncLimits& limits);
   uint64_t open_headroom(VolumeId volume, uint64_t duration_ns, bool automatic);
   void expect_space(uint64_t duration_ns);

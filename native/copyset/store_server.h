@@ -98,6 +98,10 @@ class StoreServer {
   void remove_replica(CopysetId copyset, const CommittedConfig& without,
                       std::function<void(bool)> done);
   WriteOffOutcome write_off(const WriteOffOrder& order);  // idempotent
+  // R28 (control/ties.h). `ask` gets the requests for the metaservers, repeatedly.
+  void on_ties(std::function<void(std::vector<Tie>)> ask);
+  void set_tie_pools(std::vector<uint32_t> pools);
+  std::vector<CopysetId> break_ties(std::span<const Tie> orders);
   void set_limits(const SyncLimits& limits);
   // Returns how many blocks the volume may take from the headroom (space/headroom.h).
   uint64_t open_headroom(VolumeId volume, uint64_t duration_ns, bool automatic);

@@ -354,6 +354,9 @@ struct MemberOrder {
   MemberChange change = MemberChange::kAddLearner;
   StoreId store;
   uint32_t voters_min = 0;  // kRemove leaves at least so many voters
+  // Not 0: the change is made only to the configuration of this index. Where ties are broken, two
+  // voters become more or fewer only by such an order, because a late one must do nothing (R28).
+  Index config_index = 0;
 };
 struct MemberOutcome {
   bool applied = false;  // committed, now or earlier
@@ -361,6 +364,13 @@ struct MemberOutcome {
   std::string busy;      // not applied, led here: why not now
   Index config_index = 0;
   raft::Config config;  // in force
+};
+
+// R28: a voter's request to go on without the other one, or the metaservers' order to do so.
+struct Tie {
+  CopysetId copyset = 0;
+  Term term = 0;
+  StoreId other;
 };
 
 // The configuration that a leader has in force, settled (raft::Group::config_settled).

@@ -1,5 +1,5 @@
 set(raft_sources config.cc timers.cc group.cc group_follower.cc group_election.cc group_leader.cc group_replication.cc
-    group_sync.cc beats.cc host.cc)
+    group_sync.cc group_ties.cc beats.cc host.cc)
 curve_library(raft SOURCES ${raft_sources} DEPS base)
 curve_test(raft_test
   SOURCES many_groups_test.cc quick_test.cc random_test.cc scenario_test.cc testing/scenario.cc

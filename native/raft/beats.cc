@@ -186,7 +186,7 @@ void HostCore::on_confirmed(Peer* peer, uint64_t sequence) {
   peer->confirmed_send_ns = sent.at_ns;
   peer->confirmed_round = sent.round;
   if (peer->round_wanted) beat_for_round(peer);
-  peer->confirmed_at_ns = now_ns;
+  peer->confirmed_at_ns = peer->heard_at_ns = now_ns;
   if (sequence == peer->sequence) peer->told_digest = peer->digest_sent;
   if (sequence >= peer->commit_notes_sequence) {
     for (GroupCore* group : peer->commit_notes_sent) {
@@ -210,6 +210,7 @@ void HostCore::on_confirmed(Peer* peer, uint64_t sequence) {
 // Follower side.
 
 BeatReply HostCore::on_beat(Peer* peer, const Beat& beat) {
+  peer->heard_at_ns = now_ns;
   BeatReply reply;
   reply.from_incarnation = incarnation;
   reply.to_incarnation = beat.from_incarnation;

@@ -439,6 +439,14 @@ void Group::lead_alone(Term term, uint64_t now_ns) {
   core_->host.advance(now_ns);
   core_->lead_alone(term);
 }
+StoreId Group::could_go_on_without() const {
+  return core_->could_go_on_alone() && !core_->breaks_tie() ? core_->other_voter() : StoreId{};
+}
+void Group::break_tie(Term term, const StoreId& other, uint64_t now_ns) {
+  core_->host.advance(now_ns);
+  core_->break_tie(term, other);
+}
+void Group::note_supervision() { core_->is_supervised_now = true; }
 void Group::allow_loss() { core_->may_lose = true; }
 void Group::contradict(const char* reason, uint64_t now_ns) {
   core_->host.advance(now_ns);

@@ -204,6 +204,13 @@ class Group {
   // R21: this replica becomes the only member, whatever its configuration was. All other histories
   // of the group have terms below `term`. The order does nothing once it has taken effect.
   void lead_alone(Term term, uint64_t now_ns);
+  // R28. The other voter, if this is one of exactly two and could go on without it; else none.
+  StoreId could_go_on_without() const;
+  // R28: if this replica is in exactly this term, it elects itself, and makes `other` a learner.
+  // If `other` is not its only fellow voter, a leader merely begins a new term.
+  void break_tie(Term term, const StoreId& other, uint64_t now_ns);
+  // R28: the metaservers run a forced election, so a damaged voter of two votes in the next one.
+  void note_supervision();
   // R21: a damaged majority may elect the next leader. For a group that has nothing to lose yet.
   void allow_loss();
   // R19: the group has another history than this replica's, so contradicted() becomes true.

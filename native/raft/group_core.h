@@ -111,6 +111,8 @@ struct GroupCore {
   std::vector<StoreId> written_off;  // their votes are not needed; ends when there is a leader
   bool may_lose = false;             // R21: a damaged majority may elect; ends likewise
   bool alone = false;                // all other members are written off; ends likewise
+  bool is_supervised_now = false;    // the metaservers run a forced election; ends likewise
+  Term tie_term = 0;                 // R28: in this term it needs no vote but its own
 
   // Leader.
   std::vector<Follower> followers;
@@ -228,7 +230,16 @@ struct GroupCore {
   bool writes_off() const { return alone || !written_off.empty(); }
   Config without_written_off() const;
 
+  // group_ties.cc
+  StoreId other_voter() const;
+  bool could_go_on_alone() const;
+  void break_tie(Term term, const StoreId& other);
+  bool breaks_tie() const;
+  void demote_other_voter();
+  bool doubts_other_voter() const;
+
   // group_leader.cc
+  void force_config(const Config& forced);
   void become_leader();
   void leave_lost();
   void stop_leading();

@@ -88,7 +88,8 @@ void GroupCore::reset_votes() {
 }
 
 Config GroupCore::without_written_off() const {
-  if (alone) return {.members = {Member{host.self}}, .count = 1, .preferred = host.self};
+  if (alone || breaks_tie())
+    return {.members = {Member{host.self}}, .count = 1, .preferred = host.self};
   Config left = config();
   for (const StoreId& store : written_off) left = without_member(left, store);
   return left;
@@ -124,7 +125,8 @@ void GroupCore::lead_alone(Term term) {
 
 void GroupCore::end_write_off() {
   written_off.clear();
-  alone = may_lose = false;
+  alone = may_lose = is_supervised_now = false;
+  tie_term = 0;
 }
 
 // The first answer of a voter counts.
@@ -147,6 +149,7 @@ bool GroupCore::lacks_consent() const {
     return false;
   const auto count = std::ranges::count(std::span(votes).first(votes_count),
                                         Answer::kGrantedDamaged, &Vote::answer);
+  if (count != 0 && doubts_other_voter()) return true;
   return static_cast<size_t>(count) >= quorum_of(votes_count);
 }
 
@@ -208,6 +211,7 @@ void GroupCore::become_candidate(bool transfer, bool by_all) {
   // have, and they follow nobody back to an earlier one (R13).
   const bool unheard = writes_off() && !CURVE_MUTANT("liveness_write_off_goes_back");
   const Term more = unheard || by_all ? kTermsUnheardOf : 1;
+  if (breaks_tie()) tie_term = hard.term + more;
   set_hard({hard.term + more, host.self});
   reset_votes();
   known_before_votes = known_damaged;
@@ -264,6 +268,7 @@ void GroupCore::reply_vote(const Message& message, bool granted) {
 
 // Whether the log of a candidate has all that may be committed of what this replica has.
 bool GroupCore::has_enough(const Message& candidate) const {
+  if (damaged && doubts_other_voter()) return false;
   // R10: after a write-off the filling would end with entries that the new leader has not.
   if (std::pair(candidate.log_term, candidate.index) < sync_end &&
       !CURVE_MUTANT("r10_votes_while_it_ends"))
@@ -278,6 +283,7 @@ bool GroupCore::has_enough(const Message& candidate) const {
 
 // Would this replica vote for the sender? Changes nothing.
 void GroupCore::on_pre_vote(const Message& message) {
+  host.peer_of(message.peer)->heard_at_ns = host.now_ns;
   const bool has_leader =
       (role == Role::kLeader && quorum_active()) ||
       (contact_until_ns > host.now_ns && leader != message.peer && role == Role::kFollower);
@@ -306,6 +312,7 @@ void GroupCore::on_vote(const Message& message) {
 }
 
 void GroupCore::on_vote_reply(const Message& message) {
+  host.peer_of(message.peer)->heard_at_ns = host.now_ns;
   const bool pre = message.type == MessageType::kPreVoteReply;
   if (message.reject && message.term > hard.term) return become_follower(message.term, {});
   if (message.damaged && role != Role::kLeader && role != Role::kFollower &&

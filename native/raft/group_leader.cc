@@ -54,7 +54,11 @@ void GroupCore::become_leader() {
     f.elected_without = has(late ? known_damaged : known_before_votes, f.peer->id) && !counted;
   }
   append_slot({hard.term, 0, 0, EntryType::kNoop});
-  if (writes_off() || (won_by_all() && !CURVE_MUTANT("r3_learners_know_more"))) leave_lost();
+  if (writes_off() || (won_by_all() && !CURVE_MUTANT("r3_learners_know_more"))) {
+    leave_lost();
+  } else if (breaks_tie()) {
+    demote_other_voter();
+  }
   end_write_off();
   leader_timers();
 }
@@ -68,10 +72,13 @@ void GroupCore::leave_lost() {
     if (left.members[i].role == MemberRole::kLearner)
       left = without_member(left, left.members[i].store);
   }
-  if (left.count == config().count && !alone) return;
-  const auto bytes = static_cast<uint32_t>(encode_config(left).size());
+  if (left.count != config().count || alone) force_config(left);
+}
+
+void GroupCore::force_config(const Config& forced) {
+  const auto bytes = static_cast<uint32_t>(encode_config(forced).size());
   append_slot({hard.term, 0, bytes, EntryType::kConfig});
-  configs.push(log.last(), left);
+  configs.push(log.last(), forced);
   use_config();
 }
 

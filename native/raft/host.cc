@@ -175,6 +175,14 @@ void Host::avoid(const StoreId& store, uint64_t for_ns, uint64_t now_ns) {
 
 bool Host::is_avoided(const StoreId& store) const { return core_->is_avoided(store); }
 void Host::set_full(const StoreId& store, bool full) { core_->peer_of(store)->full = full; }
+void Host::set_tie_pools(std::span<const uint32_t> pools) {
+  core_->tie_pools.assign(pools.begin(), pools.end());
+  core_->options.awaits_tie_pools = false;
+}
+bool Host::breaks_ties(CopysetId id) const { return core_->breaks_ties(id); }
+uint64_t Host::heard_at_ns(const StoreId& store) const {
+  return core_->peer_of(store)->heard_at_ns;
+}
 uint64_t Host::depositions() const { return core_->depositions; }
 
 Group* Host::next_ready() {

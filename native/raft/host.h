@@ -36,6 +36,8 @@ struct HostOptions {
   // R21: the metaservers decide for this store whether it may go on after a possible loss. This
   // holds for chunkservers. The metaservers' own group has no such authority above it.
   bool supervised = false;
+  // R28: until set_tie_pools() is called, every pool may be one whose ties are broken.
+  bool awaits_tie_pools = false;
 };
 
 // One beat to send. Valid until the next call into the host.
@@ -84,6 +86,11 @@ class Host {
   bool is_avoided(const StoreId& store) const;
   // Leadership does not return to a full store as the preferred member (R8).
   void set_full(const StoreId& store, bool full);
+  // R28: the pools in which the metaservers let one of two voters go on alone.
+  void set_tie_pools(std::span<const uint32_t> pools);
+  bool breaks_ties(CopysetId id) const;
+  // When the store last sent a beat or a vote, or answered one. 0: never.
+  uint64_t heard_at_ns(const StoreId& store) const;
   // How often another store has taken over from this one, as the preferred leader, unasked.
   uint64_t depositions() const;
 

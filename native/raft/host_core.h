@@ -9,6 +9,7 @@
 // One thread.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <map>
 #include <memory>
@@ -46,6 +47,7 @@ struct Peer {
   uint64_t inflight_bytes = 0;  // of appends, all groups
   uint64_t avoided_until_ns = 0;
   bool full = false;
+  uint64_t heard_at_ns = 0;
 
   // Leader side: beats sent.
   static constexpr size_t kBeatsRemembered = 64;
@@ -104,6 +106,7 @@ struct HostCore {
   std::vector<Group*> sorted;
   std::map<StoreId, std::unique_ptr<Peer>> peers;
   std::vector<Peer*> beats_due;
+  std::vector<uint32_t> tie_pools;
   base::List<ReadyHook> ready;
   TimerHeap timers;
   std::vector<GroupCore*> scratch_groups;  // of loops in which groups leave the list that is walked
@@ -119,6 +122,9 @@ struct HostCore {
   uint64_t beat_interval_ns() const;
   uint64_t patience_ns() const { return 2 * options.lease_ns; }  // of a leader without its quorum
   GroupCore* core_of(CopysetId id);
+  bool breaks_ties(CopysetId id) const {
+    return options.awaits_tie_pools || std::ranges::count(tie_pools, id >> 32) != 0;
+  }
 
   Peer* peer_of(const StoreId& store);  // made when new
   bool is_avoided(const StoreId& store) const;

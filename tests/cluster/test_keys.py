@@ -71,13 +71,14 @@ RPCS = {
         ReadMetadata RestoreMetadata CreateKey RevokeKey ChangeSecurity IssueJoinToken
         EnableFeature AdoptBackups OrderHost ListHosts RequestStop EndTurn TryConnections
         PutProject DeleteProject""",
-    "": """RegisterChunkserver Heartbeat ReportDiskFault ReportMisses RecordRefusal GetKeyringState
+    "": """RegisterChunkserver Heartbeat ReportDiskFault ReportMisses BreakTies
+        RecordRefusal GetKeyringState
         InstallKeyring AdmitNode GetHeardNodes GetLostMounts ReportFindings""",
 }
 CHUNKSERVER_RPCS = """SetPeers FormCopysets FenceVolume DeleteVolume GetStoreStatus JoinCopysets
     ChangeMembers RemoveReplica WriteOffMembers TransferLeader SetLimits Scrub CheckVolume
     TraceWrites GetVolumeSpace OpenStoreHeadroom EnableFeatures ChangeLayers ListLayerNames
-    CountSpace ChangeIds ReadMetadataCopy WriteMetadataCopy AskForHeartbeat
+    CountSpace ChangeIds ReadMetadataCopy WriteMetadataCopy AskForHeartbeat ObeyTies
     GetSnapshotSpace DescribeCopyset TakeIoCounters GetKeyringState InstallKeyring"""
 ROUTES = {
     "AaPpVv": """get_status get_health get_activity list_pools list_chunkservers list_volumes

@@ -18,6 +18,7 @@ from metaserver.domain import limits
 from metaserver.domain.key_scope import forbid
 from metaserver.domain.progress import progress_of
 from metaserver.domain.state import MetaState
+from metaserver.domain.ties import tie_pool_ids
 from metaserver.domain.touches import VOLUME
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.chunkservers.commands.lives import (
@@ -184,6 +185,7 @@ class ChunkserverCalls(Calls):
             metadata_progress=b"" if self._replicator.is_reverted else progress_of(state),
             crowded=len(state.chunkservers) > _CROWDED_ABOVE,
             expects_space=request.store_id in self._meta.health.expecting_space,
+            tie_pool_ids=tie_pool_ids(state),
             hand_overs=[
                 pb.HandOver(copyset_id=copyset_id, to_store_id=heir)
                 for copyset_id, heir in self._meta.health.hand_overs(

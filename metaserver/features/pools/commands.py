@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from metaserver.domain import fates, io_limits, transfers
+from metaserver.domain import fates, io_limits, ties, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, changes, joined
 from metaserver.domain.limits import check_name, check_pool_settings
@@ -74,6 +74,7 @@ def create_pool(state: MetaState, command: CreatePool) -> Pool:
         raise RefusedError(Reason.EXISTS, f"There is a pool '{command.name}' already.")
     count = len(command.placements)
     check_placements(state, command, count, command.replica_count)
+    check_min_replicas(command.settings, command.replica_count)
     free_name(state, command.name)
     pool_id = state.counters.next_pool_id
     state.counters.next_pool_id += 1
@@ -237,6 +238,8 @@ def update_pool(state: MetaState, command: UpdatePool) -> Pool:
     ids = state.snapshots.of_pool(pool.pool_id)
     io_limits.renew_maps(state, before.settings, pool.settings, ids)
     version = state.next_version()
+    if pool.breaks_ties and not before.breaks_ties:
+        ties.begin_breaking(state, pool)
     if pool.locality is not before.locality:  # every map has it
         state.counters.topology_version, state.changes.topology = version, True
         for copyset in state.copysets_of(pool):
@@ -244,6 +247,14 @@ def update_pool(state: MetaState, command: UpdatePool) -> Pool:
                 state.copysets[copyset.copyset_id] = replace(copyset, pinned=False)
     state.pools[pool.pool_id] = pool
     return pool
+
+
+def check_min_replicas(settings: PoolSettings, replica_count: int) -> None:
+    if settings.min_replicas > 1 or (settings.min_replicas and replica_count != 2):
+        refuse_invalid(
+            "Only a pool of two replicas can go on with fewer than a majority of them.",
+            "Give --replicas 2 --min-replicas 1, or leave --min-replicas out.",
+        )
 
 
 def updated_pool(state: MetaState, command: UpdatePool) -> Pool:
@@ -256,7 +267,10 @@ def updated_pool(state: MetaState, command: UpdatePool) -> Pool:
         failure_domain=FailureDomain(command.failure_domain or before.failure_domain),
         locality=Locality(command.locality or before.locality),
     )
+    if pool.replica_count != before.replica_count and "min_replicas" not in command.changed:
+        pool = replace(pool, settings=replace(pool.settings, min_replicas=0))
     refuse_invalid(check_pool_settings(pool.settings))
+    check_min_replicas(pool.settings, pool.replica_count)
     if pool.replica_count != before.replica_count and pool.unformed:
         raise RefusedError(
             Reason.CONFLICT,

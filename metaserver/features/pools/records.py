@@ -38,7 +38,7 @@ class Growth(StrEnum):
     MANUAL = "manual"
 
 
-@since(LOG_0_7, "used_quota_bytes", "volume_quota", "default_qos", "max_qos")
+@since(LOG_0_7, "used_quota_bytes", "volume_quota", "default_qos", "max_qos", "min_replicas")
 @dataclass(frozen=True, slots=True)
 class PoolSettings:
     """What an operator can change about a pool. Zero or empty means none."""
@@ -51,6 +51,7 @@ class PoolSettings:
     volume_quota: int = 0
     default_qos: QosLimits = NO_LIMITS  # of each volume, like the next
     max_qos: QosLimits = NO_LIMITS
+    min_replicas: int = 0  # 1: one of two replicas may go on alone (R28); 0: only a majority
 
     def accepts(self, chunkserver: Chunkserver) -> bool:
         return self.disk_class in ("", chunkserver.disk_class)
@@ -67,6 +68,7 @@ class DeletedPool:
     name: str
 
 
+@since(LOG_0_7, "has_doubts")
 @dataclass(frozen=True, slots=True)
 class Pool:
     pool_id: int
@@ -83,6 +85,11 @@ class Pool:
     growth: Growth = Growth.UNSTATED
     settings: PoolSettings = NO_SETTINGS
     locality: Locality = Locality.OFF
+    has_doubts: bool = False  # some of its copysets are `doubted`
+
+    @property
+    def breaks_ties(self) -> bool:
+        return self.settings.min_replicas == 1
 
     @property
     def is_ready(self) -> bool:
@@ -113,6 +120,7 @@ class VolumeIds:
     left: int = 0
 
 
+@since(LOG_0_7, "alone_since_ms", "doubted")
 @dataclass(frozen=True, slots=True)
 class Copyset:
     copyset_id: int  # pool id << 32 | index
@@ -121,3 +129,7 @@ class Copyset:
     version: int
     preference_told: bool = True  # its configuration has `preferred_leader`
     pinned: bool = False  # that replica is near to the clients, so the balancer leaves it alone
+    alone_since_ms: int = 0  # not 0: a tie-break has left it one replica at this time (R28)
+    doubted: bool = (
+        False  # after a restore of the metadata, either of its two replicas may be stale
+    )

@@ -10,10 +10,10 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from curve_py.base.types import copyset_text
-from metaserver.domain import fates
+from metaserver.domain import fates, ties
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, store_names
-from metaserver.domain.log_version import LOG_0_3, LOG_0_4, since
+from metaserver.domain.log_version import LOG_0_3, LOG_0_4, LOG_0_7, since
 from metaserver.domain.mirrors import halt_in_pool
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.state import MetaState
@@ -21,7 +21,14 @@ from metaserver.domain.touches import NOTHING
 from metaserver.domain.transfers import reload_pool
 from metaserver.features.chunkservers.records import ChunkserverLife
 from metaserver.features.pools.records import Copyset, Locality
-from metaserver.features.replicas.records import FinishedMove, Move, MoveReason, MoveStep, WriteOff
+from metaserver.features.replicas.records import (
+    FinishedMove,
+    Move,
+    MoveReason,
+    MoveStep,
+    Tie,
+    WriteOff,
+)
 
 # Ended moves that are remembered for people; as many again of those whose target was not filled,
 # which the scheduler does not choose again at once.
@@ -73,7 +80,7 @@ def write_off_members(state: MetaState, command: WriteOffMembers) -> Done:
         reload_pool(state, copyset.copyset_id >> 32)
         halt_in_pool(state, copyset.copyset_id >> 32)
     move = state.moves.get(copyset.copyset_id)
-    if move is not None and move.step in (MoveStep.JOIN, MoveStep.FILL):
+    if move is not None and move.step in (MoveStep.DEMOTE, MoveStep.JOIN, MoveStep.FILL):
         # What is there of it may be newer than what the survivors have.
         why = "the copyset has lost its majority for good"
         state.moves[move.copyset_id] = replace(move, step=MoveStep.CANCEL, cancelled=why)
@@ -110,7 +117,8 @@ def keep_replica(state: MetaState, command: KeepReplica) -> Done:
     )
     state.moves.pop(record.copyset_id, None)
     state.changes.moves = True
-    _put_copyset(state, replace(copyset, replicas=(store,), preferred_leader=store, pinned=False))
+    kept = replace(copyset, replicas=(store,), preferred_leader=store, pinned=False, doubted=False)
+    _put_copyset(state, kept)
     for former in copyset.replicas:
         _forget_unformed(state, record.copyset_id >> 32, former)
     return Done(changed=True)
@@ -330,14 +338,16 @@ def end_move(state: MetaState, command: EndMove) -> Done:
     if move.step is MoveStep.REMOVE:
         kept = [store for store in copyset.replicas if store != move.source]
         copyset = replace(copyset, replicas=tuple(sorted(filter(None, (*kept, move.target)))))
-        if copyset.preferred_leader not in copyset.replicas:
-            wishes = (command.preferred_leader, move.target, *kept)
-            copyset = replace(
-                copyset,
-                preferred_leader=next(store for store in wishes if store in copyset.replicas),
-                preference_told=False,
-                pinned=False,
-            )
+    if copyset.preferred_leader not in copyset.replicas:
+        wishes = (command.preferred_leader, move.target, *state.copysets[move.copyset_id].replicas)
+        copyset = replace(
+            copyset,
+            preferred_leader=next(store for store in wishes if store in copyset.replicas),
+            preference_told=False,
+            pinned=False,
+        )
+    if copyset.replicas[1:]:
+        copyset = replace(copyset, alone_since_ms=0)
     _put_copyset(state, copyset)
     _forget_unformed(state, copyset.copyset_id >> 32, move.source)
     state.finished_moves[move.move_id] = FinishedMove(
@@ -367,6 +377,100 @@ def _forget_unformed(state: MetaState, pool_id: int, store_id: bytes) -> None:
     ):
         rest = tuple(store for store in pool.unformed if store != store_id)
         state.pools[pool_id] = replace(pool, unformed=rest)
+
+
+# --- Ties (R28) ---------------------------------------------------------------------------------
+
+
+@since(LOG_0_7)
+@dataclass(frozen=True, slots=True)
+class BreakTies(Command[Done]):
+    """Leaves the asker as the only replica of those copysets in which it may go on alone."""
+
+    asker: bytes
+    ties: tuple[Tie, ...]
+    at_ms: int
+    request_id: bytes = b""
+
+
+def _broken(state: MetaState, command: BreakTies) -> Text:
+    others = store_names(state, *dict.fromkeys(each.other for each in command.ties))
+    detail = f"goes on alone in {len(command.ties)} copysets"
+    return Text(
+        "copyset.tie", store_names(state, command.asker), detail, f"It waited for {others}."
+    )
+
+
+@handles(BreakTies, NOTHING, fates.MEMBERS_READ, _broken)
+def break_ties(state: MetaState, command: BreakTies) -> Done:
+    granted = [tie for tie in command.ties if ties.may_go_on(state, command.asker, tie)]
+    for tie in granted:
+        copyset, known = state.copysets[tie.copyset_id], state.moves.get(tie.copyset_id)
+        earlier = known if len(copyset.replicas) == 1 else None
+        since_ms = copyset.alone_since_ms or command.at_ms
+        # With a new id, no confirmation that is on its way can count for this move.
+        state.moves[tie.copyset_id] = Move(
+            move_id=state.next_version(),
+            copyset_id=tie.copyset_id,
+            source=b"",
+            target=tie.other,
+            reason=MoveReason.RETURN,
+            why="the copyset went on without this replica",
+            size_bytes=0,
+            started_at_ms=since_ms,
+            step=MoveStep.DEMOTE,
+            listed=True,
+            cancelled=earlier.cancelled if earlier else "",
+            term=max(tie.term, earlier.term if earlier else 0),
+        )
+        _put_copyset(state, replace(copyset, replicas=(command.asker,), alone_since_ms=since_ms))
+        state.changes.moves = True
+    return Done(changed=bool(granted))
+
+
+@since(LOG_0_7)
+@dataclass(frozen=True, slots=True)
+class EndDemotions(Command[Done]):
+    """Each survivor has committed an entry of a later term than its move names."""
+
+    moves: tuple[tuple[int, int], ...]  # the id of a copyset, and that of its move
+    request_id: bytes = b""
+
+
+@handles(EndDemotions, NOTHING, fates.MEMBERS_READ, QUIET)
+def end_demotions(state: MetaState, command: EndDemotions) -> Done:
+    found = filter(None, (_move(state, *ids) for ids in command.moves))
+    ended = [move for move in found if move.step is MoveStep.DEMOTE]
+    for move in ended:
+        # An order to remove the target may still arrive, so a cancelled move stays cancelled.
+        step = MoveStep.CANCEL if move.cancelled else MoveStep.FILL
+        state.moves[move.copyset_id] = replace(move, step=step)
+        state.next_version()
+        state.changes.moves = True
+    return Done(changed=bool(ended))
+
+
+@since(LOG_0_7)
+@dataclass(frozen=True, slots=True)
+class AllowPromotion(Command[Done]):
+    """No tie is broken from now on, because the move's target may become a third voter."""
+
+    copyset_id: int
+    move_id: int
+    request_id: bytes = b""
+
+
+@handles(AllowPromotion, NOTHING, fates.MEMBERS_READ, QUIET)
+def allow_promotion(state: MetaState, command: AllowPromotion) -> Done:
+    move = _move(state, command.copyset_id, command.move_id)
+    if move is None or move.step is not MoveStep.FILL or move.may_vote:
+        return Done(changed=False)
+    state.moves[move.copyset_id] = replace(move, may_vote=True)
+    state.next_version()
+    return Done(changed=True)
+
+
+# --- Preferred leaders --------------------------------------------------------------------------
 
 
 @since(LOG_0_4, "pinned")

@@ -11,6 +11,7 @@ from metaserver.features.replicas.journal import Journal, Progress
 from metaserver.features.replicas.records import FinishedMove, Move, MoveReason, MoveStep
 
 _REASONS = {
+    MoveReason.RETURN: pb.MOVE_REASON_RETURN,
     MoveReason.REPLACE: pb.MOVE_REASON_REPLACE,
     MoveReason.DRAIN: pb.MOVE_REASON_DRAIN,
     MoveReason.COUNT: pb.MOVE_REASON_COUNT,
@@ -20,6 +21,7 @@ _REASONS = {
     MoveReason.BALANCE: pb.MOVE_REASON_BALANCE,
 }
 _STEPS = {
+    MoveStep.DEMOTE: pb.MOVE_STEP_DEMOTE,
     MoveStep.JOIN: pb.MOVE_STEP_JOIN,
     MoveStep.FILL: pb.MOVE_STEP_FILL,
     MoveStep.REMOVE: pb.MOVE_STEP_REMOVE,

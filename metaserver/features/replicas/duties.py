@@ -20,6 +20,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field, replace
 
 from curve_py.base import clock
+from metaserver.domain import ties
 from metaserver.domain.health_view import HealthView, StoreState
 from metaserver.domain.ports import (
     ChangeOutcome,
@@ -41,14 +42,21 @@ from metaserver.features.replicas.assess import (
     find_strays,
     is_same,
 )
-from metaserver.features.replicas.commands import AdvanceMove, CancelMove, ConfirmPreferred, EndMove
+from metaserver.features.replicas.commands import (
+    AdvanceMove,
+    AllowPromotion,
+    CancelMove,
+    ConfirmPreferred,
+    EndMove,
+)
 from metaserver.features.replicas.departure import lost_members, may_vote, who_goes
 from metaserver.features.replicas.fill_watch import FillWatch
 from metaserver.features.replicas.journal import Journal
-from metaserver.features.replicas.records import Move, MoveStep
+from metaserver.features.replicas.records import Move, MoveReason, MoveStep
 from metaserver.features.replicas.scheduler.decisions import Limits, Plan, command_of
 from metaserver.features.replicas.scheduler.locality import NO_DEMAND, Demand
 from metaserver.features.replicas.scheduler.planning import plan
+from metaserver.features.replicas.tie_breaks import TieBreaks
 from metaserver.service.health import Health, Heard
 from metaserver.service.losses import Evidence
 from metaserver.service.passes import Pace, for_each, on_change, repeat
@@ -63,6 +71,9 @@ _REST_SECONDS_MAX = 10.0  # meanwhile no failed chunkserver is replaced
 _STILL_SECONDS = 120.0
 _POLL_SECONDS = 0.3
 _POLL_SECONDS_MAX = 5.0  # of a chunkserver that does not answer
+_AWAITING_SECONDS = 1.0  # between two looks at a demoted replica that is away
+_LAG_ENTRIES_MAX = 4096  # of a learner that counts as keeping up
+_RETURNING = (MoveStep.DEMOTE, MoveStep.FILL)
 _PREFERENCES_AT_ONCE = 8
 _REMOVALS_AT_ONCE = 16
 
@@ -119,10 +130,13 @@ class Recovery:
         self._voters: dict[int, tuple[bytes, ...]] = {}
         # Copysets where another was chosen to go: unconfirmed, that may hold all the same.
         self._reconsidered: set[int] = set()
+        self._config_indexes: dict[int, int] = {}  # by copyset, as its leader has last confirmed it
         self.journal = Journal()
+        self.ties = TieBreaks(replicator, gateway, health)
 
     def all(self) -> list[Callable[[], Awaitable[None]]]:
-        return [self.schedule, self.carry_moves, self.tell_preferences, self.clean_up, self.limit]
+        moving = [self.schedule, self.ties.demote, self.carry_moves]
+        return [*moving, self.tell_preferences, self.clean_up, self.limit]
 
     @property
     def _state(self) -> MetaState:
@@ -214,6 +228,10 @@ class Recovery:
         pause = _POLL_SECONDS
         try:
             while (move := self._state.moves.get(copyset_id)) is not None:
+                if obstacle := self._awaited_by(move):
+                    self.journal.waits[copyset_id] = obstacle
+                    await asyncio.sleep(_AWAITING_SECONDS)
+                    continue
                 try:
                     done = await self._step(move)
                     pause = _POLL_SECONDS
@@ -227,10 +245,65 @@ class Recovery:
                     await asyncio.sleep(pause)
         finally:
             self._voters.pop(copyset_id, None)  # also after an error: the next move has others
+            self._config_indexes.pop(copyset_id, None)
         self.journal.waits.pop(copyset_id, None)
         self._hand_overs.pop(copyset_id, None)
         self._reconsidered.discard(copyset_id)
         return True
+
+    def _awaited_by(self, move: Move) -> str:
+        """Why a demoted replica cannot return yet. A host has too many to ask the stores (R28)."""
+        if move.reason is not MoveReason.RETURN or move.step not in _RETURNING:
+            return ""
+        if move.step is MoveStep.DEMOTE:
+            return "the other replica takes over"
+        if self._health.state_of(move.target) is not StoreState.UP:
+            return "its chunkserver is down"
+        if self.ties.seconds_until_vote(move.target):
+            return "its chunkserver has failed repeatedly, and gets its vote back later"
+        return ""
+
+    def _keeps_up(self, move: Move) -> bool:
+        """Whether the last heartbeats show a target that could vote at once."""
+        heard, leader = self._health.live(), self._health.leader_of(move.copyset_id)
+        own = heard.report_of(move.target, move.copyset_id)
+        led = heard.report_of(leader[1], move.copyset_id) if leader else None
+        if own is None or led is None:
+            return False
+        # A target that the leader does not list is the leader itself, or was taken out.
+        return all(
+            own.applied_index and p.active and not p.syncing and p.lag_entries <= _LAG_ENTRIES_MAX
+            for p in led.peers
+            if p.store_id == move.target
+        )
+
+    async def _may_promote(self, move: Move) -> bool:
+        """Where ties are broken, a promotion is announced first, and must then be quick (R28)."""
+        is_guarded = ties.guards_promotion(self._state, move)
+        if move.may_vote or not (is_guarded or move.reason is MoveReason.RETURN):
+            return True
+        if not self._keeps_up(move):
+            self.journal.waits[move.copyset_id] = "the learner is not filled yet"
+            return False
+        command = AllowPromotion(move.copyset_id, move.move_id)
+        return not is_guarded or await self._replicator.submit(command) == Done(changed=True)
+
+    async def _change_voters(
+        self, move: Move, change: MemberChange, subject: bytes, heir: bytes = b""
+    ) -> bool:
+        """Where ties are broken, the order names a configuration that existed during this move. It
+        can then do nothing after the move, however late it arrives (R28).
+        """
+        copyset_id, index, is_return = move.copyset_id, 0, move.reason is MoveReason.RETURN
+        may_tie = is_return or self._state.pools[copyset_id >> 32].breaks_ties
+        if may_tie and not (is_return and change is MemberChange.PROMOTE):
+            if not await self._read_voters(copyset_id):
+                return False
+            index = self._config_indexes[copyset_id]
+            present = (await self._replicator.read_barrier()).moves.get(copyset_id)
+            if present is None or (present.move_id, present.step) != (move.move_id, move.step):
+                return False
+        return await self._change(copyset_id, change, subject, heir, index)
 
     async def _step(self, move: Move) -> bool:
         """Whether it got further."""
@@ -251,7 +324,9 @@ class Recovery:
                 source = self._who_goes(move)
                 if source is None:
                     return False
-                if not await self._change(move.copyset_id, MemberChange.PROMOTE, move.target):
+                if not await self._may_promote(move):
+                    return False
+                if not await self._change_voters(move, MemberChange.PROMOTE, move.target):
                     return False
                 await self._replicator.submit(self._voting(move, source))
             case MoveStep.REMOVE if not move.source:
@@ -303,7 +378,7 @@ class Recovery:
         votes = move.leaving in self._voters.get(move.copyset_id, ())
         is_forced = lost and votes and move.leaving not in lost
         change = MemberChange.EVICT if is_forced else MemberChange.REMOVE
-        return await self._change(move.copyset_id, change, move.leaving, heir)
+        return await self._change_voters(move, change, move.leaving, heir)
 
     def _is_kept(self, copyset: Copyset, store_id: bytes) -> bool:
         if self._health.leader_of(copyset.copyset_id) is None:
@@ -387,7 +462,12 @@ class Recovery:
         return await self._change(copyset_id, MemberChange.ADD_LEARNER, subject=None)
 
     async def _change(
-        self, copyset_id: int, change: MemberChange, subject: bytes | None, heir: bytes = b""
+        self,
+        copyset_id: int,
+        change: MemberChange,
+        subject: bytes | None,
+        heir: bytes = b"",
+        config_index: int = 0,
     ) -> bool:
         """True once the copyset's leader has committed it, or it held already.
 
@@ -407,7 +487,7 @@ class Recovery:
                 if removes and store_id == subject:
                     outcome = await self._hand_over(store_id, copyset_id, heir)
                 else:
-                    outcome = await self._ask(store_id, copyset_id, (change, member))
+                    outcome = await self._ask(store_id, copyset_id, (change, member), config_index)
             except UnreachableError as error:
                 last = error
                 self._health.note_order(store_id, answered=False)
@@ -416,6 +496,8 @@ class Recovery:
             if answered and outcome.voters and (removes or subject is None):
                 self._voters[copyset_id] = outcome.voters
             if outcome.applied:
+                if subject is None:
+                    self._config_indexes[copyset_id] = outcome.config_index
                 return True
             if outcome.busy:
                 self._complain(copyset_id, outcome.busy)
@@ -451,7 +533,11 @@ class Recovery:
         return [store for store in members if self._health.state_of(store) not in silent]
 
     async def _ask(
-        self, store_id: bytes, copyset_id: int, change: tuple[MemberChange, bytes]
+        self,
+        store_id: bytes,
+        copyset_id: int,
+        change: tuple[MemberChange, bytes],
+        config_index: int = 0,
     ) -> ChangeOutcome:
         # The table stays as it is while a move runs, whereas the pool's count may change.
         move = self._state.moves.get(copyset_id)
@@ -459,7 +545,7 @@ class Recovery:
         if move is not None and not move.target and change[1] == move.source:
             voters_min -= 1  # the move drops a replica without replacing it
         return await self._gateway.change_members(
-            self._admin_address(store_id), store_id, copyset_id, change, voters_min
+            self._admin_address(store_id), store_id, copyset_id, change, voters_min, config_index
         )
 
     async def _hand_over(self, store_id: bytes, copyset_id: int, heir: bytes) -> ChangeOutcome:

@@ -92,7 +92,9 @@ class ForcedElections:
             is_late = clock.monotonic() > since + _ELECTION_SECONDS
             voters = (found.get(store) for store in state.copysets[copyset_id].replicas)
             lacks_a_vote = any(each and each.why and not each.term for each in voters)  # no replica
-            alone = must_choose or is_late or lacks_a_vote or bool(record.term)
+            # Only KeepReplica makes the table name a demoted replica again (R28).
+            was_alone = state.copysets[copyset_id].alone_since_ms != 0
+            alone = must_choose or is_late or lacks_a_vote or was_alone or bool(record.term)
             return await self._elect(record, found, alone)
         except UnreachableError as error:
             return str(error)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from metaserver.domain.log_version import LOG_0_4, since
+from metaserver.domain.log_version import LOG_0_4, LOG_0_7, since
 
 FORCED_TERMS = 1 << 20  # a forced election raises the term by so much (native/raft/group.h)
 
@@ -13,6 +13,7 @@ FORCED_TERMS = 1 << 20  # a forced election raises the term by so much (native/r
 class MoveReason(StrEnum):
     """Why a replica goes elsewhere; the most urgent first."""
 
+    RETURN = "return"  # it was demoted by a tie-break, and comes back to the same store (R28)
     REPLACE = "replace"  # its chunkserver is gone or has failed
     DRAIN = "drain"
     COUNT = "count"  # its copyset has fewer or more replicas than its pool wants
@@ -25,12 +26,23 @@ class MoveReason(StrEnum):
 class MoveStep(StrEnum):
     """How far a move is. Each step is done by idempotent orders, and ended by a command."""
 
+    DEMOTE = "demote"  # instead of JOIN: the other replica takes the target's vote (R28)
     JOIN = "join"  # the target gets a replica without a vote, and is added as a learner
     FILL = "fill"  # a learner that is being filled, until it votes; in the table of clients
     REMOVE = "remove"  # the target votes; the source is taken out
     CANCEL = "cancel"  # the target is taken out again
 
 
+@dataclass(frozen=True, slots=True)
+class Tie:
+    """A replica's request to go on without the other voter, or the order to do so (R28)."""
+
+    copyset_id: int
+    term: int  # the replica obeys only in this term
+    other: bytes
+
+
+@since(LOG_0_7, "term", "may_vote")
 @dataclass(frozen=True, slots=True)
 class Move:
     """A replica on its way from one chunkserver to another; one at a time per copyset.
@@ -54,6 +66,8 @@ class Move:
     listed: bool = False  # the target is in the table of clients
     cancelled: str = ""  # why it is given up
     stalled: bool = False  # because the target, though alive, was not filled
+    term: int = 0  # of DEMOTE: the highest that a request has named
+    may_vote: bool = False  # where ties are broken: an order to promote the target may be under way
 
     @property
     def leaving(self) -> bytes:

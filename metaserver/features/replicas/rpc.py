@@ -6,8 +6,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
+from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
-from metaserver.api.rpc import ALL, VIEWERS, Calls, rpc
+from curve_py.proto.common_pb2 import Empty
+from metaserver.api.rpc import ALL, SERVERS, VIEWERS, Calls, rpc
 from metaserver.domain.reach import fenced_copysets
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME_ID
@@ -15,6 +17,8 @@ from metaserver.features.chunkservers.convert import STATES
 from metaserver.features.pools.records import Copyset
 from metaserver.features.replicas.convert import tasks_message
 from metaserver.features.replicas.journal import Journal
+from metaserver.features.replicas.records import Tie
+from metaserver.features.replicas.tie_breaks import TIES_MAX, TieBreaks
 from metaserver.features.transfers.convert import transfer_page
 from metaserver.features.transfers.workers import Workers
 from metaserver.service.health import Health
@@ -25,6 +29,17 @@ from metaserver.service.passes import in_slices
 class ReplicaCalls(Calls):
     _journal: Journal
     _workers: Workers
+    _ties: TieBreaks
+
+    @rpc(SERVERS)
+    async def BreakTies(self, request: pb.BreakTiesRequest, _: Any) -> Empty:
+        self._replicator.require_leader()
+        self._meta.require_cluster(request.cluster_id)
+        if len(request.ties) > TIES_MAX:
+            raise InvalidError(f"A request names at most {TIES_MAX} copysets.", "Ask in parts.")
+        asked = [Tie(each.copyset_id, each.term, each.other_store_id) for each in request.ties]
+        await self._ties.ask(request.store_id, asked)
+        return Empty()
 
     @rpc(ALL, VOLUME_ID)
     async def ListCopysets(

@@ -581,7 +581,10 @@ bool BackfillTarget::punch(const Write& write) {
 }
 
 bool BackfillTarget::may_grow() const {
-  return uses_.space.local.backfill_may_grow(raft::is_voter(state_.config, store_.id) ||
+  // A demoted replica has had this space as a voter, and nothing else can be the second copy (R28).
+  const bool returns =
+      raft::voters_in(state_.config) == 1 && store_.replica.host().breaks_ties(copyset_.id);
+  return uses_.space.local.backfill_may_grow(returns || raft::is_voter(state_.config, store_.id) ||
                                              raft::is_voter(copyset_.raft().config(), store_.id));
 }
 

@@ -163,6 +163,14 @@ std::string why_busy(const raft::Group& raft, const MemberOrder& order, uint64_t
 
 }  // namespace
 
+bool Membership::is_outdated(const MemberOrder& order, const raft::Group& raft,
+                             const raft::Config& wanted) const {
+  if (CURVE_MUTANT("r28_late_order_changes_two_voters")) return false;
+  if (order.config_index != 0) return order.config_index != raft.config_index();
+  return store_.replica.host().breaks_ties(order.copyset) && raft::voters_in(raft.config()) == 2 &&
+         raft::voters_in(wanted) != 2;
+}
+
 void Membership::change_members(const MemberOrder& order, std::function<void(MemberOutcome)> done) {
   replica::ReplicaGroup* group = store_.replica.find(order.copyset);
   if (!group || !store_.service.serving()) return done({});
@@ -186,6 +194,8 @@ void Membership::change_members(const MemberOrder& order, std::function<void(Mem
         order.copyset,
         [outcome, done = std::move(done)](bool leads) { done(leads ? outcome : MemberOutcome{}); });
   }
+  if (outcome.busy.empty() && is_outdated(order, raft, wanted))
+    outcome.busy = "the order is for another configuration";
   if (!outcome.busy.empty()) return done(std::move(outcome));
   auto proposal = std::make_unique<ConfigProposal>();
   proposal->finished = config_finished;
@@ -225,6 +235,7 @@ WriteOffOutcome Membership::write_off(const WriteOffOrder& order) {
   Copyset& copyset = copysets_.of(*group);
   copyset.clients_held_until_ns = order.step == WriteOffStep::kAdmit ? 0 : now + kHoldNs;
   raft::Group& raft = group->raft();
+  if (order.step != WriteOffStep::kAdmit && raft.leader().is_none()) raft.note_supervision();
   if (order.step == WriteOffStep::kAbandon && raft.term() < order.term)
     raft.contradict("an operator has chosen another replica", now);
   if (order.step == WriteOffStep::kLeadAlone) raft.lead_alone(order.term, now);

@@ -34,6 +34,9 @@ class Membership {
   void forget(Copyset& copyset);
 
  private:
+  bool is_outdated(const MemberOrder& order, const raft::Group& raft,
+                   const raft::Config& wanted) const;
+
   const Store store_;
   Copysets& copysets_;
   const FenceSpace& space_;

@@ -121,7 +121,7 @@ std::vector<CopysetId> lone_replicas(std::span<const chunkstore::GroupBlob> reco
     base::Reader reader(record.bytes);
     reader.get<uint8_t>();  // read_checkpoint() checks the version
     const auto group = replica::decode_group_blob(reader.raw(reader.get<uint32_t>()));
-    if (group && raft::voters_in(group->config) == 1) lone.push_back(record.copyset);
+    if (group && group->config.count == 1) lone.push_back(record.copyset);
   }
   return lone;
 }

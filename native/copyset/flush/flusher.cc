@@ -172,7 +172,10 @@ void Flusher::begin() {
   for (const auto& [id, group] : store_.replica.groups()) {
     Copyset& copyset = copysets_.find_or_add(id);
     cut_[id] = copyset.applied;
-    store_.chunks.set_alone(id, raft::voters_in(group->raft().config()) == 1);
+    // The last voter of a large pool could not keep all checksums while the other is away (R28).
+    const raft::Config& config = group->raft().config();
+    const bool awaits_peer = config.count > 1 && store_.replica.host().breaks_ties(id);
+    store_.chunks.set_alone(id, raft::voters_in(config) == 1 && !awaits_peer);
     copyset.overlay.freeze();
     copysets_left_.push_back(&copyset);
     for (LayerId layer : copyset.dropped_layers) unmapper_.add_volume(id, layer);

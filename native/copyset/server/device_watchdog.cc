@@ -42,8 +42,12 @@ void DeviceWatchdog::poll() {
 // If all disks stall together, nothing commits, and each hand-over would only add an election.
 bool DeviceWatchdog::peers_are_ahead() const {
   return CURVE_MUTANT("liveness_hands_over_to_stalled_peers") ||
-         std::ranges::any_of(store_.replica.groups(), [](const auto& each) {
-           return each.second->raft().commit() > each.second->raft().durable_index();
+         std::ranges::any_of(store_.replica.groups(), [this](const auto& each) {
+           // Of two voters, nothing is committed without this one (R28).
+           const raft::Group& raft = each.second->raft();
+           const bool is_tied = store_.replica.host().breaks_ties(each.first);
+           const Index others = is_tied ? raft.match_of(raft.could_go_on_without()) : 0;
+           return std::max(raft.commit(), others) > raft.durable_index();
          });
 }
 

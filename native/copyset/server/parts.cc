@@ -75,6 +75,7 @@ StoreServer::Parts::Parts(io::Loop& loop, base::BufferPool& pool,
       layer_orders(store, copysets, space.fences, fencing, flusher, holds, layer_jobs),
       membership(store, copysets, space.fences, flusher,
                  [this](Copyset& copyset) { replica_removed(copyset); }),
+      ties(store, copysets),
       watchdog(store, space.queue),
       listener(store, identity, frontend) {
   hook_.owner = this;
@@ -283,6 +284,7 @@ void StoreServer::Parts::role_changed(replica::ReplicaGroup& group) {
   holds.role_changed(copyset);
   layer_jobs.role_changed(copyset);
   frontend.role_changed(copyset);
+  ties.suspect_trouble();
 }
 
 void StoreServer::Parts::moved(replica::ReplicaGroup& group, replica::Entry& entry, uint64_t) {
@@ -325,6 +327,7 @@ void StoreServer::Parts::peer_closed(const StoreId& peer) {
   backfill_source.peer_closed(peer);
   backfill_targets.peer_closed(peer);
   scrubber.comparisons().peer_closed(peer);
+  ties.suspect_trouble();
 }
 
 }  // namespace curve::copyset

@@ -7,6 +7,7 @@
 #include "native/copyset/control/fencing.h"
 #include "native/copyset/control/layer_orders.h"
 #include "native/copyset/control/membership.h"
+#include "native/copyset/control/ties.h"
 #include "native/copyset/repair/responder.h"
 #include "native/copyset/scrub/scrubber.h"
 #include "native/copyset/server/device_watchdog.h"
@@ -59,6 +60,7 @@ struct StoreServer::Parts final : replica::StateMachine {
   Fencing fencing;
   LayerOrders layer_orders;
   Membership membership;
+  Ties ties;
   DeviceWatchdog watchdog;
   Listener listener;
   TurnMeter turn_meter;

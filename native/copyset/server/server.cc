@@ -195,6 +195,18 @@ void StoreServer::change_layers(const LayerOrder& order, std::function<void(Fenc
   parts_->layer_orders.carry_out(order, std::move(done));
 }
 
+void StoreServer::on_ties(std::function<void(std::vector<Tie>)> ask) {
+  parts_->ties.on_ties(std::move(ask));
+}
+
+void StoreServer::set_tie_pools(std::vector<uint32_t> pools) {
+  parts_->ties.set_pools(std::move(pools));
+}
+
+std::vector<CopysetId> StoreServer::break_ties(std::span<const Tie> orders) {
+  return parts_->ties.obey(orders);
+}
+
 void StoreServer::on_misses(std::function<void(std::vector<Miss>)> report) {
   parts_->frontend.load_waits().on_misses(std::move(report));
 }

@@ -260,6 +260,12 @@ class FakeStore:
 
     def expect_space(self, seconds: float) -> None: ...
 
+    def set_tie_pools(self, pool_ids: list[int]) -> None:
+        self.tie_pools = pool_ids
+
+    def break_ties(self, ties: list[Any]) -> int:
+        return self._answer("TiesDone", [copyset for copyset, _, _ in ties])
+
     def refusals(self) -> dict[str, Any]:
         return {"count": 0}
 
@@ -310,7 +316,9 @@ class FakeStore:
         self.joined.update(copysets)
         return self._answer("FormDone", copysets)
 
-    def change_members(self, copyset: int, change: str, store_id: bytes, voters_min: int) -> int:
+    def change_members(
+        self, copyset: int, change: str, store_id: bytes, voters_min: int, config_index: int
+    ) -> int:
         self.changes.append((copyset, change, store_id, voters_min))
         if not self.leads(copyset):
             return self._answer("MembersDone", False, self.leader_of(copyset), "", 3, [], [])

@@ -181,6 +181,7 @@ class World:
         copyset: int,
         change: tuple[MemberChange, bytes],
         voters_min: int,
+        config_index: int = 0,
     ) -> ChangeOutcome:
         await self._reach(store)
         group = self.groups[copyset]

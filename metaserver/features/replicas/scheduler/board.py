@@ -16,7 +16,7 @@ from metaserver.domain.placement import closed_domains, domain_of
 from metaserver.domain.tables import who_holds
 from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
 from metaserver.features.pools.records import Copyset, FailureDomain, Pool
-from metaserver.features.replicas.records import Move, MoveStep
+from metaserver.features.replicas.records import Move, MoveReason, MoveStep
 
 Spread = tuple[int, int]  # how many zones, how many servers
 
@@ -206,8 +206,11 @@ class Board:
 
     def is_halted(self, move: Move) -> bool:
         """Nobody is known to lead its copyset, so that nothing can be done: not while members may
-        lead that are still to be heard.
+        lead that are still to be heard. Or its target is a demoted replica that is still away.
         """
+        is_return = move.reason is MoveReason.RETURN
+        if is_return and self.stores[move.target].view.state is not StoreState.UP:
+            return True
         return self.sender(move.copyset_id) is None and all(
             self.stores[store_id].view.state is not StoreState.UNKNOWN
             for store_id in filter(None, {move.source, *self.members[move.copyset_id]})

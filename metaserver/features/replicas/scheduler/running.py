@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from curve_py.parsing.sizes import format_size
+from metaserver.domain.health_view import StoreState
 from metaserver.features.chunkservers.records import ChunkserverLife
 from metaserver.features.replicas.commands import CancelMove
 from metaserver.features.replicas.records import Move, MoveReason, MoveStep
@@ -12,8 +13,9 @@ from metaserver.features.replicas.scheduler.draft import Draft
 def review_moves(draft: Draft) -> None:
     for move in draft.tables.moves.values():
         early = move.step in (MoveStep.JOIN, MoveStep.FILL)
-        why = _why_cancel(draft, move) if early else ""
-        stalled = _why_stalled(draft, move) if early and not why else ""
+        may_end = early and not _is_only_hope(draft, move)
+        why = _why_cancel(draft, move) if may_end else ""
+        stalled = _why_stalled(draft, move) if may_end and not why else ""
         if stalled or move.stalled:
             draft.board.stores[move.target].doubted = True
         if why or stalled:
@@ -33,6 +35,17 @@ def review_moves(draft: Draft) -> None:
         draft.is_moving = True
         draft.running += early
         draft.urgent |= move.reason in (MoveReason.REPLACE, MoveReason.DRAIN)
+
+
+def _is_only_hope(draft: Draft, move: Move) -> bool:
+    """A demoted replica is the only other copy, so it is given up only for another store (R28)."""
+    target = draft.board.stores[move.target]
+    if move.reason is not MoveReason.RETURN or target.chunkserver.is_removed:
+        return False
+    is_stalled = target.view.state is StoreState.UP and bool(_why_stalled(draft, move))
+    if not (target.view.state.is_lost or is_stalled):
+        return True
+    return not draft.board.candidates(move.copyset_id, b"", draft.limits.full_percent)
 
 
 def _why_cancel(draft: Draft, move: Move) -> str:

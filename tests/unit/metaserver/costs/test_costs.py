@@ -239,6 +239,7 @@ async def backups(rpc, rest, url):
     await rest("POST /volumes/import", "", {"name": "x", "url": f"{url}/image"})
     await rest("DELETE /backups/{name}", "b@a", url=url)
     await rest("POST /backups/adopt", "", {"volume": "b"})
+    await rpc("BreakTies", cluster_id=CLUSTER)
     for call in ("PrepareWorker", "ReportMisses", "ScheduleMetadata", "ReadMetadata"):
         await rpc(call)
 

@@ -1,0 +1,54 @@
+"""When one of a copyset's two replicas may go on without the other (R28).
+
+Invariant: every replica in a table of one or two has every acknowledged write, except while a third
+one may vote. Commands rely on this module, so it is a part of the log's format (R16). Thread: the
+asyncio loop.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from metaserver.domain.state import MetaState
+from metaserver.features.pools.records import Pool
+from metaserver.features.replicas.records import Move, MoveReason, MoveStep, Tie
+
+
+def may_go_on(state: MetaState, asker: bytes, tie: Tie) -> bool:
+    """Whether the asker is certain to have every write, and the other cannot commit without it."""
+    copyset = state.copysets.get(tie.copyset_id)
+    if copyset is None or asker not in copyset.replicas:
+        return False
+    pool, move = state.pools[tie.copyset_id >> 32], state.moves.get(tie.copyset_id)
+    is_unformed = not {asker, tie.other}.isdisjoint(pool.unformed_for(tie.copyset_id))
+    if copyset.doubted or is_unformed or tie.copyset_id in state.write_offs:
+        return False
+    if len(copyset.replicas) == 1:  # the other is on its way in, and may have its vote already
+        is_other = move is not None and move.listed and not move.source and move.target == tie.other
+        return is_other and (pool.breaks_ties or copyset.alone_since_ms != 0)
+    is_pair = sorted(copyset.replicas) == sorted((asker, tie.other))
+    return is_pair and pool.breaks_ties and not (move and _may_change_voters(move))
+
+
+def _may_change_voters(move: Move) -> bool:
+    return move.may_vote or move.step is MoveStep.REMOVE
+
+
+def guards_promotion(state: MetaState, move: Move) -> bool:
+    """Whether the move must record that its target may vote, before it promotes that target."""
+    pool, copyset = state.pools[move.copyset_id >> 32], state.copysets[move.copyset_id]
+    return pool.breaks_ties and len(copyset.replicas) > 1
+
+
+def begin_breaking(state: MetaState, pool: Pool) -> None:
+    """The pool's moves have promoted their targets unannounced until now."""
+    for move in [each for each in state.moves.values() if each.copyset_id >> 32 == pool.pool_id]:
+        if move.step is not MoveStep.JOIN and move.reason is not MoveReason.RETURN:
+            state.moves[move.copyset_id] = replace(move, may_vote=True)
+
+
+def tie_pool_ids(state: MetaState) -> list[int]:
+    """The pools in which one of two voters may be stale. That outlasts the pool's setting."""
+    returning = (i >> 32 for i, move in state.moves.items() if move.reason is MoveReason.RETURN)
+    chosen = (i for i, pool in state.pools.items() if pool.breaks_ties or pool.has_doubts)
+    return sorted({*returning, *chosen})
