@@ -16,7 +16,8 @@ def test_only_the_operator_gets_them_and_may_read_their_secrets():
         each.partition("=")[::2] for each in now["curve-operator"]["containers"][0]["args"]
     )
     assert [json.loads(flags[each]) for each in ("--repository", "--policy")] == [VAULT, NIGHTLY]
-    assert [name for name in now if now[name] != before[name]] == ["curve-operator"]
+    changed = [name for name in now if now[name] != before[name]]
+    assert changed == ["curve-operator", "curve-preflight"]  # which tries the operator's Pod
     rules = objects["Role", "curve-operator"]["rules"]
     assert [each["verbs"] for each in rules if "aws" in each.get("resourceNames", ())] == [["get"]]
 

@@ -55,7 +55,7 @@ class NewOffer(shapes.Body):
     projects: list[shapes.Name] = Field(min_length=1, description='"*" stands for all projects.')
 
 
-class Withdrawal(shapes.Body):
+class OfferWithdrawal(shapes.Body):
     projects: list[shapes.Name] = Field(default_factory=list, description="By default, all.")
 
 
@@ -189,7 +189,7 @@ async def offer_snapshot(cluster: ClusterById, name: PathName, body: NewOffer) -
 
 @router.post("/{name}/withdraw")
 @needs("UpdateOffers")
-async def withdraw_snapshot(cluster: ClusterById, name: PathName, body: Withdrawal) -> Snapshot:
+async def withdraw_snapshot(cluster: ClusterById, name: PathName, body: OfferWithdrawal) -> Snapshot:
     """Ends offers. The clones keep their data."""
     withdrawal = operations.withdraw(name, body.projects or None)
     return shapes.extended(Snapshot, await cluster.run(withdrawal))

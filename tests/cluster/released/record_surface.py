@@ -134,7 +134,7 @@ def parameters(call, title):
         yield f"{title}: {one.name}", "parameter"
         if one.kind is one.POSITIONAL_OR_KEYWORD:
             yield f"{title}: {one.name} position", str(position)
-        if one.default is one.empty:
+        if one.default is one.empty and one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD):
             yield f"required {title}: {one.name}", ""
         elif not callable(one.default):
             yield f"{title}: {one.name} default", repr(one.default)
