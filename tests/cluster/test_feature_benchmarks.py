@@ -144,3 +144,14 @@ def test_an_aged_cluster_is_measured_and_used_again(tmp_path: Path) -> None:
         assert (report["volumes"], report["busy"], report["snapshots"]) == (8, 4, 2)
         assert 0.75 < report["full_share"] < 0.85
         assert all(figure["measured"] > 0 < figure["baseline"] for figure in report["figures"])
+
+
+@pytest.mark.long
+@pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root")
+def test_two_replicas_are_measured() -> None:
+    sizes = ("--runs=1", "--seconds=1", "--copysets=16", "--volume-size=128MiB", "--through=nbd")
+    figures = benchmark_report("two-replicas", *sizes, seconds=600)["figures"]
+    values = {each["name"]: each["value"] for each in figures}
+    assert len(values) == 5
+    assert all(value > 0 for value in values.values())
+    assert 1 <= values["copied_long"] <= 3

@@ -23,6 +23,7 @@ from bench.features.commands import (
     snapshots,
     terabytes,
     tls,
+    two_replicas,
     vhost_user,
     year,
 )
@@ -45,6 +46,7 @@ app.command("mirror")(mirror.run)
 app.command("year")(year.run)
 app.command("qos")(qos.run)
 app.command("tls")(tls.run)
+app.command("two-replicas")(two_replicas.run)
 app.command("vhost-user")(vhost_user.run)
 app.command("locality")(locality.run)
 

@@ -32,13 +32,13 @@ def large_reads(options: Options, pair: Pair) -> Iterator[Figure]:
 def sustained_writes(options: Options, pair: Pair) -> Iterator[Figure]:
     rate = at_least("sustained", "sustained 4k writes", 1.05, 1.3)
     cost = Target("sustained_cpu", f"{rate.title}: the stores' CPU time", must=0.85, goal=0.7)
-    run = partial(_write_during_flush, seconds=_SUSTAINED_FACTOR * options.seconds)
+    run = partial(write_during_flush, seconds=_SUSTAINED_FACTOR * options.seconds)
     rounds = alternate(options, rate.title, pair, run)
     yield rounds.ratio(rate, "iops", "IOPS")
     yield rounds.ratio(cost, "store_cpu_us", "us")
 
 
-def _write_during_flush(device: Device, seconds: float) -> Measures:
+def write_during_flush(device: Device, seconds: float) -> Measures:
     """Half a WAL of writes comes first, so that the flush runs when the measurement begins."""
     system = device.system
     wal_bytes = log_bytes(system.local.directory.load().chunkservers[0].store_bytes)
