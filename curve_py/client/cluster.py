@@ -226,6 +226,7 @@ class Cluster(Connection):
         trash_time: int | str | None = None,
         locality: str | None = None,
         accept_risk: bool = False,
+        min_replicas: int | None = None,
         **limits: Unpack[LimitOptions],
     ) -> PoolInfo:
         """Creates a pool on the chunkservers that are up. No two replicas of a copyset share a
@@ -238,7 +239,7 @@ class Cluster(Connection):
         from curve_py.client.pools import operations as pool_operations
         from curve_py.rules.pool_settings import pool_settings
 
-        settings = pool_settings(disk_class, quota, overcommit, trash_time, **limits)
+        settings = pool_settings(disk_class, quota, overcommit, trash_time, min_replicas, **limits)
         operation = pool_operations.create_pool(
             name,
             replica_count,
@@ -263,6 +264,7 @@ class Cluster(Connection):
         failure_domain: str = "",
         accept_risk: bool = False,
         locality: str | None = None,
+        min_replicas: int | None = None,
         **limits: Unpack[LimitOptions],
     ) -> PoolInfo:
         """Changes a pool's settings. None keeps a setting, and 0 or "none" removes it.
@@ -271,12 +273,14 @@ class Cluster(Connection):
         "7d". After a change of `disk_class`, `replica_count` or `failure_domain`, the replicas
         follow in the background. Fewer than three replicas, or a narrower failure domain, need
         `accept_risk`. With a `locality` of "zone" or "host" instead of "off", the replicas that are
-        nearest to the clients serve them. The `limits` are those of `Projects.create`.
+        nearest to the clients serve them. With `min_replicas=1` and `accept_risk`, one of two
+        replicas goes on alone; 2, or another `replica_count`, ends that. The `limits` are those of
+        `Projects.create`.
         """
         from curve_py.client.pools import operations as pool_operations
         from curve_py.rules.pool_settings import pool_settings
 
-        settings = pool_settings(disk_class, quota, overcommit, trash_time, **limits)
+        settings = pool_settings(disk_class, quota, overcommit, trash_time, min_replicas, **limits)
         update = pool_operations.update_pool(
             name, settings, replica_count, failure_domain, accept_risk, locality
         )

@@ -842,7 +842,7 @@ class ListChunkserversResponse(_message.Message):
     def __init__(self, chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ...) -> None: ...
 
 class Pool(_message.Message):
-    __slots__ = ("id", "name", "copyset_count", "replica_count", "state", "created_at_ms", "volume_count", "store_ids", "failure_domain", "copysets_sharing_server", "copysets_sharing_zone", "shared_servers", "shared_zones", "server_count", "zone_count", "auto_grow", "copysets_forming", "advised_copyset_count", "settings", "provisioned_bytes", "capacity_bytes", "provisionable_bytes", "trash_count", "trash_bytes", "replicas_misplaced", "replicas_fewest", "replicas_most", "locality", "used_bytes", "free_bytes", "disk_free_bytes")
+    __slots__ = ("id", "name", "copyset_count", "replica_count", "state", "created_at_ms", "volume_count", "store_ids", "failure_domain", "copysets_sharing_server", "copysets_sharing_zone", "shared_servers", "shared_zones", "server_count", "zone_count", "auto_grow", "copysets_forming", "advised_copyset_count", "settings", "provisioned_bytes", "capacity_bytes", "provisionable_bytes", "trash_count", "trash_bytes", "replicas_misplaced", "replicas_fewest", "replicas_most", "locality", "used_bytes", "free_bytes", "disk_free_bytes", "raw_bytes_per_usable_byte")
     ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     COPYSET_COUNT_FIELD_NUMBER: _ClassVar[int]
@@ -874,6 +874,7 @@ class Pool(_message.Message):
     USED_BYTES_FIELD_NUMBER: _ClassVar[int]
     FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
     DISK_FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    RAW_BYTES_PER_USABLE_BYTE_FIELD_NUMBER: _ClassVar[int]
     id: int
     name: str
     copyset_count: int
@@ -905,7 +906,8 @@ class Pool(_message.Message):
     used_bytes: int
     free_bytes: int
     disk_free_bytes: int
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., copyset_count: _Optional[int] = ..., replica_count: _Optional[int] = ..., state: _Optional[_Union[PoolState, str]] = ..., created_at_ms: _Optional[int] = ..., volume_count: _Optional[int] = ..., store_ids: _Optional[_Iterable[bytes]] = ..., failure_domain: _Optional[str] = ..., copysets_sharing_server: _Optional[int] = ..., copysets_sharing_zone: _Optional[int] = ..., shared_servers: _Optional[_Iterable[str]] = ..., shared_zones: _Optional[_Iterable[str]] = ..., server_count: _Optional[int] = ..., zone_count: _Optional[int] = ..., auto_grow: _Optional[bool] = ..., copysets_forming: _Optional[int] = ..., advised_copyset_count: _Optional[int] = ..., settings: _Optional[_Union[PoolSettings, _Mapping]] = ..., provisioned_bytes: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., provisionable_bytes: _Optional[int] = ..., trash_count: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., replicas_misplaced: _Optional[int] = ..., replicas_fewest: _Optional[int] = ..., replicas_most: _Optional[int] = ..., locality: _Optional[str] = ..., used_bytes: _Optional[int] = ..., free_bytes: _Optional[int] = ..., disk_free_bytes: _Optional[int] = ...) -> None: ...
+    raw_bytes_per_usable_byte: float
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., copyset_count: _Optional[int] = ..., replica_count: _Optional[int] = ..., state: _Optional[_Union[PoolState, str]] = ..., created_at_ms: _Optional[int] = ..., volume_count: _Optional[int] = ..., store_ids: _Optional[_Iterable[bytes]] = ..., failure_domain: _Optional[str] = ..., copysets_sharing_server: _Optional[int] = ..., copysets_sharing_zone: _Optional[int] = ..., shared_servers: _Optional[_Iterable[str]] = ..., shared_zones: _Optional[_Iterable[str]] = ..., server_count: _Optional[int] = ..., zone_count: _Optional[int] = ..., auto_grow: _Optional[bool] = ..., copysets_forming: _Optional[int] = ..., advised_copyset_count: _Optional[int] = ..., settings: _Optional[_Union[PoolSettings, _Mapping]] = ..., provisioned_bytes: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., provisionable_bytes: _Optional[int] = ..., trash_count: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., replicas_misplaced: _Optional[int] = ..., replicas_fewest: _Optional[int] = ..., replicas_most: _Optional[int] = ..., locality: _Optional[str] = ..., used_bytes: _Optional[int] = ..., free_bytes: _Optional[int] = ..., disk_free_bytes: _Optional[int] = ..., raw_bytes_per_usable_byte: _Optional[float] = ...) -> None: ...
 
 class PoolSettings(_message.Message):
     __slots__ = ("disk_class", "quota_bytes", "overcommit_percent", "trash_seconds", "used_quota_bytes", "volume_quota", "default_qos", "max_qos", "min_replicas")

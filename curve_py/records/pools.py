@@ -47,3 +47,6 @@ class PoolInfo:
     volume_quota: int = 0  # the limit of `volume_count`
     default_qos: QosLimits = NO_LIMITS  # of each volume
     max_qos: QosLimits = NO_LIMITS
+    min_replicas: int = 0  # the fewest with which I/O goes on: a majority, or 1 of 2
+    # With replicas, reserve, headroom and WAL. None: not known yet.
+    raw_bytes_per_usable_byte: float | None = field(default=None, compare=False)

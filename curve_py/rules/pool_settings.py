@@ -9,6 +9,7 @@ import re
 from fractions import Fraction
 from typing import Unpack
 
+from curve_py.base.types import POOL_REPLICAS_MAX
 from curve_py.errors import InvalidError
 from curve_py.parsing.durations import parse_duration
 from curve_py.proto import meta_pb2 as pb
@@ -26,6 +27,7 @@ def pool_settings(
     quota: int | str | None = None,
     overcommit: float | str | None = None,
     trash_time: int | str | None = None,
+    min_replicas: int | None = None,
     **limits: Unpack[LimitOptions],
 ) -> pb.PoolSettings:
     """An argument that is None stays absent from the message. Raises InvalidError."""
@@ -36,7 +38,23 @@ def pool_settings(
         settings.overcommit_percent = 0 if is_none(overcommit) else _percent(overcommit)
     if trash_time is not None:
         settings.trash_seconds = 0 if is_none(trash_time) else parse_duration(trash_time)
+    if min_replicas is not None:
+        if type(min_replicas) is not int or not 1 <= min_replicas <= POOL_REPLICAS_MAX:
+            raise InvalidError(
+                f"{min_replicas!r} is not a minimum of replicas.",
+                "Give 1 to let one of two replicas go on alone, or 2 to wait for both.",
+            )
+        settings.min_replicas = min_replicas
     return settings
+
+
+def majority_of(replica_count: int) -> int:
+    return replica_count // 2 + 1
+
+
+def min_replicas_of(pool: pb.Pool) -> int:
+    """The fewest replicas with which a copyset of the pool serves."""
+    return pool.settings.min_replicas or majority_of(pool.replica_count)
 
 
 def parse_disk_class(text: str) -> str:

@@ -351,6 +351,7 @@ def assemble(
         PoolCalls(
             *base,
             pools,
+            listed.members,
             Headroom(replicator, gateway, health),
             revoking.revoke_keys_of_missing_pool,
         ),

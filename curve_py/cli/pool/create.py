@@ -15,6 +15,7 @@ from curve_py.cli.output import Output
 from curve_py.cli.pool.settings import (
     DiskClassOption,
     LocalityOption,
+    MinReplicasOption,
     OvercommitOption,
     TrashTimeOption,
     settings_sentences,
@@ -40,6 +41,7 @@ def run(
     ctx: typer.Context,
     name: Annotated[str, typer.Argument(help="Name of the pool.")] = "default",
     replicas: Annotated[int, typer.Option(help="Replicas of each copyset.")] = 3,
+    min_replicas: MinReplicasOption = None,
     copysets: Annotated[
         int | None,
         typer.Option(help="Number of copysets, a power of two. Default: from the number of disks."),
@@ -78,6 +80,7 @@ def run(
         has_grown = found.auto_grow and auto_grow and found.copyset_count > (copysets or 0)
         return {
             "replicas": (found.replica_count, repeat.given("replicas", replicas)),
+            "min replicas": (found.min_replicas, min_replicas),
             "copysets": (found.copyset_count, None if has_grown else copysets),
             "growing by itself": (found.auto_grow, auto_grow),
             "failure domain": (found.failure_domain, domain or None),
@@ -99,6 +102,7 @@ def run(
             cluster.create_pool,
             name,
             replica_count=replicas,
+            min_replicas=min_replicas,
             copyset_count=copysets,
             failure_domain=domain,
             auto_grow=copysets is None if auto_grow is None else auto_grow,

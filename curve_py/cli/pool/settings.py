@@ -20,6 +20,14 @@ DiskClassOption = Annotated[
         help="Use only disks of this class, like nvme, ssd or hdd.",
     ),
 ]
+MinReplicasOption = Annotated[
+    int | None,
+    typer.Option(
+        metavar="N",
+        help="With two replicas: 1 lets either go on alone, and 2 waits for both, as a new pool "
+        "does.",
+    ),
+]
 OvercommitOption = Annotated[
     str | None,
     typer.Option(
@@ -57,9 +65,14 @@ def limit_texts(tenant: PoolInfo | ProjectInfo) -> list[str]:
     return [text for value, text in parts if value]
 
 
+def goes_on_alone(pool: PoolInfo) -> bool:
+    return pool.min_replicas == 1 < pool.replica_count
+
+
 def settings_text(pool: PoolInfo) -> str:
     """Like "disk class ssd, quota 1 TiB"; empty if the pool has no setting."""
     parts = (
+        (goes_on_alone(pool), "min replicas 1"),
         (pool.disk_class, f"disk class {pool.disk_class}"),
         *((True, text) for text in limit_texts(pool)),
         (pool.overcommit_percent, f"overcommit {pool.overcommit_percent} %"),

@@ -14,8 +14,10 @@ from curve_py.cli.output import Output
 from curve_py.cli.pool.settings import (
     DiskClassOption,
     LocalityOption,
+    MinReplicasOption,
     OvercommitOption,
     TrashTimeOption,
+    goes_on_alone,
     settings_sentences,
 )
 from curve_py.cli.tenant_limits import limit_options
@@ -29,9 +31,11 @@ from curve_py.client import Cluster
     idle=[
         Idle(
             "accept_risk",
-            when=lambda values: not (values["replicas"] or values["failure_domain"]),
-            why="without --replicas or --failure-domain, because no other setting lowers the "
-            "protection",
+            when=lambda values: (
+                not (values["replicas"] or values["min_replicas"] or values["failure_domain"])
+            ),
+            why="without --replicas, --min-replicas or --failure-domain, because no other setting "
+            "lowers the protection",
         )
     ],
 )
@@ -41,6 +45,7 @@ def run(
     replicas: Annotated[
         int | None, typer.Option(metavar="N", help="Replicas of each copyset, 1 to 6.")
     ] = None,
+    min_replicas: MinReplicasOption = None,
     failure_domain: Annotated[
         str,
         typer.Option(metavar="LEVEL", help="Keep replicas apart by zone, server or chunkserver."),
@@ -59,6 +64,8 @@ def run(
     background, while the volumes stay in use.
     """
     with Cluster.connect(dir) as cluster:
+        before = cluster.pools() if replicas or min_replicas else []
+        went_on_alone = any(each.name == name and goes_on_alone(each) for each in before)
         pool = cluster.update_pool(
             name,
             disk_class=disk_class,
@@ -66,11 +73,14 @@ def run(
             trash_time=trash_time,
             locality=locality,
             replica_count=replicas,
+            min_replicas=min_replicas,
             failure_domain=failure_domain,
             accept_risk=accept_risk,
             **ctx.obj,
         )
     sentences = settings_sentences(pool)
+    if went_on_alone and not goes_on_alone(pool):
+        sentences.insert(0, "--min-replicas 1 is off now: I/O needs a majority of the replicas.")
     if failure_domain and pool.placement_warning:
         sentences[:0] = [f"Its failure domain is {pool.failure_domain}.", pool.placement_warning]
     elif failure_domain:

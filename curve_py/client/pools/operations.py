@@ -15,9 +15,16 @@ from curve_py.records.by_name import record_from
 from curve_py.records.pools import PoolInfo
 from curve_py.records.qos import QosLimits
 from curve_py.rules.health.placement import placement_warning
+from curve_py.rules.pool_settings import min_replicas_of
 from curve_py.rules.selection import Selection
 
-_OPTIONAL: Final = ("provisionable_bytes", "used_bytes", "free_bytes", "disk_free_bytes")
+_OPTIONAL: Final = (
+    "provisionable_bytes",
+    "used_bytes",
+    "free_bytes",
+    "disk_free_bytes",
+    "raw_bytes_per_usable_byte",
+)
 
 
 def pools() -> Operation[list[PoolInfo]]:
@@ -92,16 +99,18 @@ def update_pool(
 
 
 def _send_settings(call: Rpc, settings: pb.PoolSettings) -> Operation[PoolInfo]:
-    """A metaserver of 0.6.0 ignores the limits that came with projects, and reports success."""
+    """A metaserver of 0.6.0 ignores the settings that came later, and reports success."""
     limits = (*settings.default_qos.ListFields(), *settings.max_qos.ListFields())
-    is_new = settings.used_quota_bytes or settings.volume_quota or any(n for _, n in limits)
+    numbers = (settings.used_quota_bytes, settings.volume_quota, settings.min_replicas)
+    is_new = any(numbers) or any(n for _, n in limits)
     if is_new:
         yield Rpc("ListProjects", ListProjectsRequest())  # It refuses this before anything changes.
     answer = yield call
     if is_new and not answer.settings.HasField("used_quota_bytes"):  # it took the lead meanwhile
         raise UnsupportedError(
-            f"Pool '{answer.name}' did not get its used quota, volume quota or I/O limits, because "
-            "the leading metaserver is too old for them. Its other settings are in force.",
+            f"Pool '{answer.name}' did not get its used quota, volume quota, I/O limits or "
+            "minimum of replicas, because the leading metaserver is too old for them. Its other "
+            "settings are in force.",
             "Complete the upgrade, and then set them with `curve pool update`.",
         )
     return pool_info(answer)
@@ -137,6 +146,7 @@ def pool_info(message: pb.Pool) -> PoolInfo:
         trash_seconds=message.settings.trash_seconds,
         replicas_fewest=message.replicas_fewest or message.replica_count,
         replicas_most=message.replicas_most or message.replica_count,
+        min_replicas=min_replicas_of(message),
         locality=message.locality or "off",
         **{name: getattr(message, name) if message.HasField(name) else None for name in _OPTIONAL},
     )

@@ -16,6 +16,7 @@ from curve_py.errors import BusyError, ConflictError
 from metaserver.domain.ports import RaftNode
 from metaserver.domain.results import Done, RefusedError
 from metaserver.features.members import commands as rules
+from metaserver.features.members import tie_breakers
 from metaserver.features.members.commands import SetRoster
 from metaserver.features.members.member_list import MemberList
 from metaserver.features.members.records import Member, MemberView, Roster
@@ -64,6 +65,7 @@ class Membership:
                 "Choose a history first. See: curve metaserver recover",
             )
         members = rules.plan_change(survey.group, new, old_id)
+        self._check_ties(survey.group, members)
         if members != survey.group.members:
             await self._commit(survey.roster, survey.group.members, members)
         return set(survey.views)
@@ -82,6 +84,9 @@ class Membership:
         if left:
             await self._commit(survey.roster, before, after, left)
         return {*survey.views, *arrived}
+
+    def _check_ties(self, group: rules.Group, members: Sequence[Member]) -> None:
+        tie_breakers.check_change(self._replicator.state, group.members, members, group.up)
 
     async def _survey(self) -> _Survey:
         replicator = self._replicator  # metaservers can be added while they wait for a restore
@@ -145,6 +150,7 @@ class Membership:
             agreeing = {i for i, view in survey.views.items() if set(view.configured_ids) == wanted}
             try:
                 members = rules.plan_edit(survey.group, self._listed.configured, agreeing)
+                self._check_ties(survey.group, members)
             except RefusedError as error:
                 reason = f"{error.refusal.message} {error.refusal.remedy}"
                 if reason != self.ignored_edit:

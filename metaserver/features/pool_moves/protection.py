@@ -86,6 +86,8 @@ class Comparison:
         if new.replica_count < old.replica_count:
             noun = "replica" if new.replica_count == 1 else "replicas"
             yield f"{new.replica_count} {noun} instead of {old.replica_count}"
+        if new.breaks_ties and not old.breaks_ties and old.replica_count > 1:
+            yield "new writes on one disk while a replica is away"
         has_domains = min(old.replica_count, new.replica_count) > 1
         if has_domains and old.failure_domain.is_wider_than(new.failure_domain):
             yield f"the failure domain {new.failure_domain} instead of {old.failure_domain}"

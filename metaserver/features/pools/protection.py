@@ -1,18 +1,24 @@
-"""The checks before a pool gets its replica count or failure domain. Pure, any thread."""
+"""The checks before a pool gets its replica counts or failure domain. Pure, any thread."""
 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 
 from curve_py.base.types import POOL_REPLICAS_MAX
+from curve_py.base.version import release_of
 from curve_py.errors import ConflictError, InvalidError, NoSpaceError
 from curve_py.parsing.sizes import format_size
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
-from curve_py.rules.pool_settings import ACCEPT_RISK
+from curve_py.rules.pool_settings import ACCEPT_RISK, majority_of
 from metaserver.domain.placement import ImpossiblePlacementError, choose_domain, domain_of
 from metaserver.domain.state import MetaState
+from metaserver.features.members import tie_breakers
+from metaserver.features.members.records import Member
 from metaserver.features.pools.records import FailureDomain, Pool
 from metaserver.service.health import Heard
+
+_TIES_VERSION = "0.7.0"
 
 
 def check_replica_count(count: int) -> None:
@@ -33,21 +39,67 @@ def implied_domain(state: MetaState, name: str, replica_count: int) -> FailureDo
     return None
 
 
-def check_enough_replicas(name: str, count: int) -> None:
+def stored_min_replicas(given: int, replica_count: int) -> int:
+    """A majority is the default, which the log writes as 0. Raises InvalidError."""
+    majority = majority_of(replica_count)
+    if given in (0, majority):
+        return 0
+    if (given, replica_count) != (1, 2):
+        raise InvalidError(
+            f"With a replica count of {replica_count}, the minimum cannot be {given}. Only a pool "
+            "of two replicas can go on with fewer than a majority, and none waits for more.",
+            f"Give --replicas 2 --min-replicas 1, or --min-replicas {majority}.",
+        )
+    return given
+
+
+def check_tie_breakers(name: str, metaservers: Sequence[Member]) -> None:
+    """Raises ConflictError unless the metaservers outlast the host of a replica (R28)."""
+    if lack := tie_breakers.shortfall(metaservers):
+        raise ConflictError(
+            f"Pool '{name}' needs {tie_breakers.NEED} to go on with one replica, and the cluster "
+            f"has {lack}.",
+            "Run `curve join --metaserver` on another host, which needs no disk.",
+        )
+
+
+def check_stores_break_ties(state: MetaState, heard: Heard) -> None:
+    """Raises ConflictError for a chunkserver whose last heartbeat was of an older release."""
+    for store_id, heartbeat in heard.heartbeats.items():
+        store, version = state.chunkservers.get(store_id), heartbeat.report.version
+        is_older = version and release_of(version) < release_of(_TIES_VERSION)
+        if store and is_older and not store.is_removed:
+            raise ConflictError(
+                f"The chunkserver {store.data_address} has version {version:.20}, and a replica "
+                f"can go on alone only with {_TIES_VERSION} or later.",
+                "Upgrade all chunkservers first (docs/guides/upgrading.md).",
+            )
+
+
+def check_enough_replicas(name: str, count: int, *, breaks_ties: bool) -> None:
     """Raises ConflictError for a count that the operator must confirm."""
+    if breaks_ties:
+        raise ConflictError(
+            f"While one of the two replicas of pool '{name}' is away, also during an upgrade, new "
+            "writes are on one disk and are lost with it. A failover needs the metaservers, and a "
+            "slow replica slows writes.",
+            ACCEPT_RISK,
+        )
     if count < 3:
         effect = (
             "With one replica, the failure of any of its disks loses data"
             if count == 1
-            else "With two replicas, the failure of either one stops I/O"
+            else "With two replicas and without --min-replicas 1, the failure of either one stops "
+            "I/O"
         )
         raise ConflictError(f"{effect} in pool '{name}'.", ACCEPT_RISK)
 
 
 def check_no_risk(before: Pool, after: Pool) -> None:
     """Raises ConflictError for a change that the operator must confirm."""
-    if after.replica_count != before.replica_count:
-        check_enough_replicas(after.name, after.replica_count)
+    begins_breaking = after.breaks_ties and not before.breaks_ties
+    if begins_breaking or after.replica_count != before.replica_count:
+        check_enough_replicas(after.name, after.replica_count, breaks_ties=after.breaks_ties)
     if before.replica_count > 1 and before.failure_domain.is_wider_than(after.failure_domain):
         raise ConflictError(
             f"Pool '{after.name}' would no longer be sure to survive the loss of a "

@@ -38,10 +38,14 @@ class _CommonSettings(TenantSettings):
     disk_class: shapes.Text | None = None
     overcommit: float | shapes.Text | None = None
     trash_time: shapes.Duration | None = None
+    min_replicas: shapes.Count | None = None
 
     def message(self) -> pb.PoolSettings:
         settings = pool_settings(
-            disk_class=self.disk_class, overcommit=self.overcommit, trash_time=self.trash_time
+            disk_class=self.disk_class,
+            overcommit=self.overcommit,
+            trash_time=self.trash_time,
+            min_replicas=self.min_replicas,
         )
         settings.MergeFrom(pb.PoolSettings(**self.message_fields()))
         return settings
@@ -49,7 +53,8 @@ class _CommonSettings(TenantSettings):
 
 class PoolSettings(_CommonSettings):
     """A setting that is left out stays, and "none" removes it. `overcommit` is a factor. Fewer
-    than three replicas, or a narrower failure domain, need `accept_risk`.
+    than three replicas, a narrower failure domain, or a `min_replicas` of 1 with two replicas need
+    `accept_risk`.
     """
 
     replica_count: shapes.Count | None = None

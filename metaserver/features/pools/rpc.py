@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 
@@ -23,6 +23,7 @@ from metaserver.domain.state import MetaState
 from metaserver.domain.tenant_settings import QUOTA_MAX
 from metaserver.domain.touches import VOLUME
 from metaserver.features.access.records import KeyRecord
+from metaserver.features.members.records import Member
 from metaserver.features.pools import commands
 from metaserver.features.pools.commands import CreatePool, DeletePool, UpdatePool, updated_pool
 from metaserver.features.pools.duties import Pools
@@ -34,7 +35,10 @@ from metaserver.features.pools.protection import (
     check_no_risk,
     check_replica_count,
     check_space,
+    check_stores_break_ties,
+    check_tie_breakers,
     implied_domain,
+    stored_min_replicas,
 )
 from metaserver.features.pools.records import (
     DEFAULT_POOL,
@@ -43,7 +47,7 @@ from metaserver.features.pools.records import (
     Pool,
     PoolSettings,
 )
-from metaserver.features.pools.space import filling_of
+from metaserver.features.pools.space import filling_of, raw_cost
 from metaserver.service.acting_key import own_project, provisioned_bytes, visible_ids, visible_pools
 from metaserver.service.health import Heard
 from metaserver.service.metaserver import error_of
@@ -82,6 +86,17 @@ def _checked(state: MetaState, command: UpdatePool) -> Pool:
         raise error_of(error.refusal) from None
 
 
+def _with_min_replicas(state: MetaState, command: UpdatePool, replica_count: int) -> UpdatePool:
+    """Gives the setting the form that the log has, and names it only if it changes."""
+    others = tuple(name for name in command.changed if name != "min_replicas")
+    without = replace(command, settings=replace(command.settings, min_replicas=0), changed=others)
+    pool = _checked(state, replace(without, changed=()))
+    stored = stored_min_replicas(command.settings.min_replicas, replica_count or pool.replica_count)
+    if stored == pool.settings.min_replicas:
+        return without
+    return replace(command, settings=replace(command.settings, min_replicas=stored))
+
+
 def automatic_headroom(state: MetaState, key: KeyRecord, request: Any) -> None:
     if not request.automatic or request.name:
         forbid(key, "open the headroom by hand")
@@ -91,26 +106,31 @@ def automatic_headroom(state: MetaState, key: KeyRecord, request: Any) -> None:
 @dataclass
 class PoolCalls(Calls):
     _pools: Pools
+    _metaservers: Sequence[Member]
     _headroom: Headroom
     _revoke_keys_if_missing: Callable[[str], Awaitable[None]]
 
     @rpc(CLUSTER_ADMINS)
     async def CreatePool(self, request: pb.CreatePoolRequest, _: Any) -> pb.Pool:
+        replica_count, settings = request.replica_count or 3, _settings_of(request.settings)
+        min_replicas = stored_min_replicas(settings.min_replicas, replica_count)
         unplaced = CreatePool(
             request_id=request_id_of(request.header),
             at_ms=clock.now_ms(),
             name=request.name or DEFAULT_POOL,
-            replica_count=request.replica_count or 3,
+            replica_count=replica_count,
             failure_domain=FailureDomain.CHUNKSERVER,
             stores=(),
             placements=(),
             growth=_growth_of(request),
-            settings=_settings_of(request.settings),
+            settings=replace(settings, min_replicas=min_replicas),
         )
         domain = failure_domain_of(request.failure_domain)
         locality = locality_of(request.locality)
+        if min_replicas:
+            self._check_tie_breaking(unplaced.name)
         if not request.accept_risk:
-            check_enough_replicas(unplaced.name, unplaced.replica_count)
+            check_enough_replicas(unplaced.name, replica_count, breaks_ties=bool(min_replicas))
         await self._revoke_keys_if_missing(unplaced.name)  # A deletion may have left some.
         pool = await self._pools.create(unplaced, request.copyset_count, domain, locality)
         return self._pool_message(pool.pool_id)
@@ -139,7 +159,7 @@ class PoolCalls(Calls):
             settings_from(PoolSettings, request.settings)[1],
         )
         locality = locality_of(request.locality)
-        if request.replica_count or request.failure_domain:
+        if request.replica_count or request.failure_domain or "min_replicas" in command.changed:
             command = await self._with_protection(command, request)
         if locality:
             state = await self._replicator.read_barrier()
@@ -156,12 +176,16 @@ class PoolCalls(Calls):
         if request.replica_count:
             check_replica_count(request.replica_count)
         state = await self._replicator.read_barrier()
+        if "min_replicas" in command.changed:
+            command = _with_min_replicas(state, command, request.replica_count)
         domain = failure_domain_of(request.failure_domain)
         domain = domain or implied_domain(state, command.name, request.replica_count)
         changed = replace(command, replica_count=request.replica_count, failure_domain=domain or "")
         after = _checked(state, changed)
         before = state.pools[after.pool_id]
-        if replace(after, settings=before.settings) == before:
+        if after.breaks_ties and not before.breaks_ties:
+            self._check_tie_breaking(after.name)
+        elif replace(after, settings=before.settings) == before:
             return command
         if not request.accept_risk:
             check_no_risk(before, after)
@@ -171,6 +195,10 @@ class PoolCalls(Calls):
             self._meta.health.check_heard(disk.store_id for disk in state.disks_for(after))
             check_space(state, self._meta.health.live(), after)
         return changed
+
+    def _check_tie_breaking(self, name: str) -> None:
+        check_tie_breakers(name, self._metaservers)
+        check_stores_break_ties(self._state, self._meta.health.live())
 
     @rpc(CLUSTER_ADMINS)
     async def DeletePool(self, request: pb.DeletePoolRequest, _: Any) -> pb.DeletePoolResponse:
@@ -251,6 +279,7 @@ def pool_message(state: MetaState, pool: Pool, heard: Heard) -> pb.Pool:
         replicas_fewest=min(counts),
         replicas_most=max(counts),
         locality=pool.locality.value,
+        raw_bytes_per_usable_byte=raw_cost(pool, disks, heard),
         replicas_misplaced=sum(
             n for i, n in held.items() if not pool.settings.accepts(chunkservers[i])
         ),

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from curve_py.rules.space import free_bytes, storable_bytes, within_limits
+from curve_py.rules.space import free_bytes, kept_bytes, storable_bytes, within_limits
 from metaserver.domain.health_view import StoreState
 from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
 from metaserver.features.pools.records import Copyset, Pool
@@ -67,3 +67,14 @@ def filling_of(
         within_limits(disk_free_bytes, used_bytes, provisioned_bytes, provisionable_bytes),
         is_known=all(heard.state_of(store_id) is not StoreState.UNKNOWN for store_id in held),
     )
+
+
+def raw_cost(pool: Pool, disks: Iterable[Chunkserver], heard: Heard) -> float | None:
+    """The bytes of disk that one byte of data takes: its replicas, and their shares of the stores'
+    reserves, headroom and WALs. None until one of the stores has reported.
+    """
+    heartbeats = (heard.heartbeats.get(disk.store_id) for disk in disks)
+    usages = [each.report.usage for each in heartbeats if each]
+    raw_bytes = sum(usage.capacity_bytes + usage.wal_capacity_bytes for usage in usages)
+    data_bytes = sum(usage.capacity_bytes - kept_bytes(usage) for usage in usages)
+    return round(pool.replica_count * raw_bytes / data_bytes, 2) if data_bytes > 0 else None
