@@ -5,9 +5,9 @@ from __future__ import annotations
 import logging
 import time
 
-from curve_py.errors import CurveError, ExistsError, InvalidError
+from curve_py.errors import CurveError, ExistsError, InvalidError, UnsupportedError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.pool_settings import ACCEPT_RISK, are_in_force
+from curve_py.rules.pool_settings import ACCEPT_RISK, are_in_force, min_replicas_of
 from curve_py.service.meta_client import MetaClient
 
 # A chunkserver that comes later than this gets its share of the replicas by rebalancing.
@@ -38,7 +38,7 @@ def create_first_pool(
             stragglers_deadline = stragglers_deadline or time.monotonic() + _STRAGGLER_SECONDS
             if up >= chunkserver_count or time.monotonic() > min(stragglers_deadline, deadline):
                 request.ClearField("header")  # A refused request id would be refused again.
-                client.call("CreatePool", request)
+                _check_min_replicas(client.call("CreatePool", request), request.settings)
                 _log.info("created the pool", extra={"pool": request.name})
                 return
         except ExistsError:
@@ -53,7 +53,10 @@ def create_first_pool(
         time.sleep(1)
 
 
-def _apply_settings(client: MetaClient, pool: pb.Pool, settings: pb.PoolSettings) -> None:
+def _apply_settings(client: MetaClient, pool: pb.Pool, wanted: pb.PoolSettings) -> None:
+    settings = pb.PoolSettings()
+    settings.CopyFrom(wanted)
+    settings.ClearField("min_replicas")  # It changes together with the replica count.
     if not are_in_force(settings, pool):
         client.call("UpdatePool", pb.UpdatePoolRequest(name=pool.name, settings=settings))
         _log.info("changed the pool's settings", extra={"pool": pool.name})
@@ -65,6 +68,15 @@ def _apply_locality(client: MetaClient, pool: pb.Pool, locality: str) -> None:
         _log.info("changed the pool's locality", extra={"pool": pool.name})
 
 
+def _check_min_replicas(pool: pb.Pool, wanted: pb.PoolSettings) -> None:
+    """A metaserver of 0.6.0 ignores the setting, and reports success."""
+    if wanted.min_replicas not in (0, min_replicas_of(pool)):
+        raise UnsupportedError(
+            f"The leading metaserver is too old for `minReplicas` of the pool '{pool.name}'.",
+            "Complete the upgrade first.",
+        )
+
+
 def _apply_counts(client: MetaClient, pool: pb.Pool, wanted: pb.CreatePoolRequest) -> None:
     if 0 < wanted.replica_count < pool.replica_count and not wanted.accept_risk:
         raise InvalidError(
@@ -72,14 +84,18 @@ def _apply_counts(client: MetaClient, pool: pb.Pool, wanted: pb.CreatePoolReques
             f"{wanted.replica_count}.",
             "Correct its `replicas`, or set its `acceptRisk` to drop replicas.",
         )
-    if wanted.replica_count not in (0, pool.replica_count):
+    min_replicas = wanted.settings.min_replicas
+    has_minimum = min_replicas in (0, min_replicas_of(pool))
+    if wanted.replica_count not in (0, pool.replica_count) or not has_minimum:
         update = pb.UpdatePoolRequest(
             name=pool.name,
             replica_count=wanted.replica_count,
             failure_domain=wanted.failure_domain,
             accept_risk=wanted.accept_risk,
         )
-        client.call("UpdatePool", update)
+        if min_replicas:
+            update.settings.min_replicas = min_replicas
+        _check_min_replicas(client.call("UpdatePool", update), wanted.settings)
         _log.info("changed the pool's replica count", extra={"pool": pool.name})
     if wanted.copyset_count > pool.copyset_count:
         client.call(

@@ -141,6 +141,7 @@ def _parser() -> argparse.ArgumentParser:
     for flag in ("copysets", "replicas", "chunkservers"):
         pool.add_argument(f"--{flag}", type=int, required=True)
     pool.add_argument("--name", default="default")
+    pool.add_argument("--min-replicas", type=int)
     pool.add_argument("--accept-risk", action="store_true")
     pool.add_argument("--failure-domain", default="")
     for flag in ("disk-class", "quota", "overcommit", "trash-time", "locality"):
@@ -378,7 +379,9 @@ def _create_pool(given: argparse.Namespace) -> int:
         auto_grow=not given.copysets,
         replica_count=given.replicas,
         failure_domain=given.failure_domain,
-        settings=pool_settings(given.disk_class, given.quota, given.overcommit, given.trash_time),
+        settings=pool_settings(
+            given.disk_class, given.quota, given.overcommit, given.trash_time, given.min_replicas
+        ),
         locality=given.locality,
         accept_risk=given.accept_risk,
     )

@@ -13,6 +13,10 @@ from curve_py.errors import ExistsError
 
 _REPLICAS = 3
 _HEARTBEATS_SECONDS = 15
+_TWO_REPLICAS = (
+    " With a third metaserver, these two are enough for `curve pool create --replicas 2 "
+    "--min-replicas 1` (docs/guides/two-replicas.md)."
+)
 
 
 def ensure_first_pool(cluster: Cluster, *, may_create: bool) -> str:
@@ -27,8 +31,9 @@ def ensure_first_pool(cluster: Cluster, *, may_create: bool) -> str:
     zones = {store.zone for store in stores}
     domain = "server" if zones <= {"default"} else "zone"
     count = len(zones if domain == "zone" else {store.server for store in stores})
+    hint = _TWO_REPLICAS if count == 2 else ""
     if not may_create:
-        return "There is no pool yet. `curve pool create` creates one."
+        return f"There is no pool yet. `curve pool create` creates one.{hint}"
     if len({store.disk_class for store in stores} - {""}) > 1:
         return (
             "There is no pool yet, and the disks are of several classes. Create one with "
@@ -38,7 +43,7 @@ def ensure_first_pool(cluster: Cluster, *, may_create: bool) -> str:
         return (
             f"There is no pool yet. It is created when {_REPLICAS} "
             f"{'zones' if domain == 'zone' else 'hosts'} have disks (now {count}), or by "
-            "`curve pool create`."
+            f"`curve pool create`.{hint}"
         )
     with contextlib.suppress(ExistsError):  # another host has joined at the same time
         cluster.create_pool(replica_count=_REPLICAS, copyset_count=None, failure_domain=domain)

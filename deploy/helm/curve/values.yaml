@@ -151,7 +151,11 @@ pool:
   copysets: 0
   # Replicas of each copyset.
   replicas: 3
-  # Allow a new pool with fewer than three replicas, and an upgrade that lowers `replicas` or changes it to 2.
+  # With two replicas, 1 lets either go on alone (docs/guides/two-replicas.md), and 2 waits for both.
+  # 0 leaves the pool as it is.
+  minReplicas: 0
+  # Allow a new pool with fewer than three replicas, and an upgrade that lowers `replicas`, changes it to 2,
+  # or sets `minReplicas` to 1.
   acceptRisk: false
   # Use only disks of this class. For this value and the next three, empty leaves
   # the pool's setting as it is, and `none` removes it.

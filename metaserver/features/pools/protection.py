@@ -66,7 +66,7 @@ def check_tie_breakers(name: str, metaservers: Sequence[Member]) -> None:
 def check_stores_break_ties(state: MetaState, heard: Heard) -> None:
     """Raises ConflictError for a chunkserver whose last heartbeat was of an older release."""
     for store_id, heartbeat in heard.heartbeats.items():
-        store, version = state.chunkservers.get(store_id), heartbeat.report.version
+        store, version = state.chunkservers.get(store_id), heartbeat.version
         is_older = version and release_of(version) < release_of(_TIES_VERSION)
         if store and is_older and not store.is_removed:
             raise ConflictError(

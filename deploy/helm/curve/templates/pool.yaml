@@ -4,6 +4,13 @@
 {{- range $pools }}{{ if eq .name $pool.name }}{{ fail (printf "pools: there are two named %q" .name) }}{{ end }}{{ end }}
 {{- $pools = append $pools (merge (dict) $pool (dict "replicas" 3)) }}
 {{- end }}
+{{- range $pools }}
+{{- if and (eq (int .minReplicas) 1) (eq (int .replicas) 2) }}
+{{- if lt (int $.Values.metaserver.replicas) 3 }}{{ fail (printf "The pool %q has minReplicas 1, which needs three metaservers. Raise metaserver.replicas." .name) }}{{ end }}
+{{- else if not (has (int .minReplicas) (list 0 (int (add1 (div .replicas 2))))) }}
+{{- fail (printf "The pool %q has replicas %v and minReplicas %v. Give replicas 2 with minReplicas 1, or minReplicas 0." .name .replicas .minReplicas) }}
+{{- end }}
+{{- end }}
 {{- if and $pools (not (include "curve.recovery" .)) }}
 # Helm waits for this Job, so an installation is done when volumes can be created. A Job cannot be
 # changed, so its name follows the values. `helm uninstall` does not delete it, so it ends by itself.
@@ -47,6 +54,9 @@ spec:
             - --replicas={{ int .replicas }}
             - --chunkservers={{ include "curve.chunkserverCount" $ }}
             - --failure-domain={{ include "curve.failureDomain" (dict "root" $ "replicas" .replicas) }}
+            {{- if .minReplicas }}
+            - --min-replicas={{ int .minReplicas }}
+            {{- end }}
             {{- if .acceptRisk }}
             - --accept-risk
             {{- end }}

@@ -8,7 +8,7 @@ import { poolSpaceColumns } from "../overview/capacity.js";
 import { poolStateColumn } from "../overview/pool_state.js";
 import * as projectForms from "../projects/forms.js";
 import { listLink } from "../route.js";
-import { Field, Optional, Select } from "../widgets/dialog.js";
+import { Choice, Field, Optional, Select } from "../widgets/dialog.js";
 import { Fill } from "../widgets/indicators.js";
 import {
   actionColumn,
@@ -49,6 +49,32 @@ const LOCALITIES = [
 const localityField = (unset) =>
   html`<${Select} label="Locality" name="locality" options=${[["", unset], ...LOCALITIES]} />`;
 
+const REPLICAS = {
+  three: { text: "3", replica_count: 3 },
+  alone: { text: "2, and either goes on alone", replica_count: 2, min_replicas: 1 },
+  both: { text: "2, and I/O waits for both", replica_count: 2, min_replicas: 2 },
+};
+
+/** @param {api.Answer} pool */
+const replicasText = ({ replica_count, min_replicas }) =>
+  replica_count === 2 && min_replicas === 1 ? REPLICAS.alone.text : `${replica_count}`;
+
+/** @param {api.Answer} [pool] Without the tick, the metaserver refuses and states the risk. */
+function replicaFields(pool) {
+  const choices = Object.entries(REPLICAS).map(([name, { text }]) => [name, text]);
+  const options = pool ? [["", `leave it at ${replicasText(pool)}`], ...choices] : choices;
+  return html`
+    <${Select} label="Replicas" name="replicas" options=${options} />
+    <${Choice} label="Accept the risk of two replicas" name="accept_risk" />`;
+}
+
+/** @param {Record<string, string>} values */
+function poolBody({ replicas, accept_risk, ...settings }) {
+  if (!replicas) return settingsBody(settings);
+  const { replica_count, min_replicas } = REPLICAS[replicas];
+  return { ...settingsBody(settings), replica_count, min_replicas, accept_risk: !!accept_risk };
+}
+
 /** @param {api.Answer} pool */
 function summary(pool) {
   const { quota, overcommit, trash_time } = limitsOf(pool);
@@ -60,14 +86,15 @@ function summary(pool) {
 const create = () => ({
   needs: "create_pool",
   title: "Create a pool",
-  explanation: "It keeps three replicas of each volume.",
+  explanation: "A replica that goes on alone has the only copy of new writes.",
   fields: html`
     <${Field} label="Name" name="name" />
     <${Optional} label="Disk class" name="disk_class" placeholder="such as nvme" />
     ${limitFields({ overcommit: "such as 150%", trash_time: "such as 7d" })}
-    ${localityField("on if it has several hosts")}`,
+    ${localityField("on if it has several hosts")}
+    ${replicaFields()}`,
   verb: "Create",
-  submit: async (values) => summary(await api.createPool(settingsBody(values))),
+  submit: async (values) => summary(await api.createPool(poolBody(values))),
 });
 
 /** @type {(pool: api.Answer) => Form} */
@@ -75,9 +102,9 @@ const change = (pool) => ({
   needs: "update_pool",
   title: `Settings of ${pool.name}`,
   explanation: 'An empty field leaves its setting as it is, and "none" removes the setting.',
-  fields: html`${limitFields(limitsOf(pool), pool)}${localityField(`leave it at ${pool.locality}`)}`,
+  fields: html`${limitFields(limitsOf(pool), pool)}${localityField(`leave it at ${pool.locality}`)}${replicaFields(pool)}`,
   verb: "Save",
-  submit: async (values) => summary(await api.updatePool(pool, settingsBody(values))),
+  submit: async (values) => summary(await api.updatePool(pool, poolBody(values))),
 });
 
 /** @type {(pool: api.Answer) => Form} */
@@ -114,7 +141,7 @@ const columnsWith = (status, health) => [
     cell: ({ name }) => html`<a href=${listLink("pools", { name })}>${name}</a>`,
   },
   poolStateColumn(status, health),
-  countColumn("Replicas", "replica_count"),
+  { ...countColumn("Replicas", "replica_count"), cell: replicasText },
   countColumn("Volumes", "volume_count"),
   ...poolSpaceColumns(health),
   fillColumn(status.chunkservers),
