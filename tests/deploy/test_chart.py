@@ -349,6 +349,20 @@ def test_each_pool_has_a_container_in_a_job_whose_name_follows_the_values():
     assert "two named" in template({"pools": [{"name": "default"}]}).stderr
 
 
+def test_two_sites_need_a_third_node_only_for_a_metaserver():
+    pool = {"replicas": 2, "minReplicas": 1, "acceptRisk": True}
+    zones = [
+        {"name": name, "nodeSelector": {"site": name}, "replicas": count}
+        for name, count in (("a", 1), ("b", 1), ("c", 0))
+    ]
+    objects = render({"pool": pool, "pools": [{"name": "more"} | pool], "zones": zones})
+    wanted = {"--replicas=2", "--min-replicas=1", "--accept-risk", "--failure-domain=zone"}
+    first, more = objects["Job", "curve-pool"]["spec"]["template"]["spec"]["containers"]
+    assert wanted <= set(first["args"]) & set(more["args"])
+    assert "Give replicas 2" in template({"pool": {"minReplicas": 1}}).stderr
+    assert "three metaservers" in template({"pool": pool, "metaserver": {"replicas": 1}}).stderr
+
+
 def test_every_priority_class_can_be_set():
     classes = dict.fromkeys(("controllerPriorityClassName", "nodePriorityClassName"), "mine")
     owners = ("metaserver", "chunkserver", "operator", "shares", "workers")

@@ -80,6 +80,7 @@ def _volumes() -> Rows:
         ("Stripe unit", f"a power of two from {block} to {chunk}"),
         ("Stripe count", f"1 to {types.STRIPE_COUNT_MAX:,}"),
         ("Replicas of a pool", f"1 to {types.POOL_REPLICAS_MAX}"),
+        ("Replicas that I/O needs", "a majority, or [one of two](../guides/two-replicas.md)"),
         ("Copysets of a pool", f"a power of two, at most {types.COPYSETS_MAX:,}"),
         ("Name of a volume or pool", f"at most {types.NAME_CHARACTERS_MAX} characters"),
         ("Name of a node, host or zone", f"at most {types.NODE_CHARACTERS_MAX} characters"),

@@ -46,6 +46,7 @@ def trash(seconds):
 
 
 ZONE, SERVER = {"failure_domain": FailureDomain.ZONE}, {"failure_domain": FailureDomain.SERVER}
+ALONE = {"replica_count": 2, "settings": PoolSettings(min_replicas=1)}
 
 
 @pytest.mark.parametrize(
@@ -56,6 +57,10 @@ ZONE, SERVER = {"failure_domain": FailureDomain.ZONE}, {"failure_domain": Failur
         ({"replica_count": 5}, {}, ("3 replicas instead of 5",)),
         (ZONE, SERVER, ("the failure domain server instead of zone",)),
         (SERVER, ZONE, ()),
+        ({"replica_count": 2}, ALONE, ("new writes on one disk while a replica is away",)),
+        (ALONE, ALONE, ()),
+        (ALONE, {}, ()),
+        ({"replica_count": 1}, ALONE, ()),
         (ZONE | {"replica_count": 1}, SERVER, ()),
         (trash(HOUR), {}, ("no trash instead of 1h",)),
         (trash(2 * HOUR), trash(HOUR), ("a trash time of 1h instead of 2h",)),
