@@ -8,13 +8,14 @@ member counts only on evidence that it could acknowledge a write now. The leader
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence, Set
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from curve_py.base.command_text import command_text
 from curve_py.base.types import copyset_text
 from curve_py.errors import ConflictError, CurveError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health.wording import host_of, is_own_machine
 
 LAG_ENTRIES_MAX = 1024  # a follower under load is always behind by the writes in flight
 
@@ -26,6 +27,7 @@ _SILENT = "is down or cut off"  # it may still serve its group
 _BEHIND = "is catching up"
 _FULL = "is full"
 _UNLED = "knows no leader"  # by its own report, and no other replica says that it leads
+_DEMOTED = "has not returned yet"
 _WAIT = "Wait until the other servers serve again. `curve health` says what they need."
 
 
@@ -37,6 +39,10 @@ class Evidence:
     voters: Sequence[tuple[int, Sequence[bytes]]]
     nodes: Mapping[str, pb.NodeStatus | CurveError]  # what each metaserver has answered
     lagging: Set[tuple[bytes, int]] = frozenset()  # by store and copyset: behind for a long time
+    # The copysets of two replicas whose ties are broken (R28): whether that is possible right now.
+    pairs: Mapping[int, bool] = field(default_factory=dict)
+    # The only current replica of each copyset that has lost the other. That one may be in `voters`.
+    survivors: Mapping[int, bytes] = field(default_factory=dict)
 
 
 def check_stop(
@@ -77,11 +83,66 @@ def check_stop(
 def _refusals(
     evidence: Evidence, need: pb.StopNeed, stopping: Set[Server], away: Mapping[Server, str]
 ) -> Iterator[tuple[int, ConflictError]]:
+    arbiter_refusal = _arbiter_refusal(evidence, need, stopping, away)
     for copyset_id, seen in _groups(evidence, need, stopping):
         others = {each: away.get(each, why) for each, why in seen.items() if each not in stopping}
         own = {why for each, why in seen.items() if each in stopping}
-        if own != {_OUT} and not _suffices(need, len(seen), list(others.values()), own):
+        if own in ({_OUT}, {_DEMOTED}):
+            continue
+        is_pair, troubles = copyset_id in evidence.pairs, list(others.values())
+        if evidence.survivors.get(copyset_id) in stopping:
+            yield copyset_id, _survivor_refusal(evidence, copyset_id, others)
+        elif is_pair and (own == {""} or need == pb.STOP_NEED_IO) and not any(troubles) and others:
+            if not evidence.pairs[copyset_id]:
+                yield copyset_id, _unbreakable_refusal(copyset_id)
+            elif arbiter_refusal:
+                yield copyset_id, arbiter_refusal
+        elif not _suffices(need, len(seen), troubles, own):
             yield copyset_id, _refusal(evidence, need, copyset_id, len(seen), others)
+
+
+def _arbiter_refusal(
+    evidence: Evidence, need: pb.StopNeed, stopping: Set[Server], away: Mapping[Server, str]
+) -> ConflictError | None:
+    """One of two replicas goes on alone only by the word of a majority of the metaservers (R28)."""
+    hosts: set[str] = set()
+    if need == pb.STOP_NEED_IO:  # a maintenance may stop the whole host
+        resting = (s.data_address for i, s in evidence.stores.items() if i in stopping or i in away)
+        hosts = {host_of(each) for each in resting if each and not is_own_machine(each)}
+    causes = []
+    for address in evidence.nodes:
+        why = away.get(address) or _node_trouble(evidence, address)
+        if not why and (address in stopping or host_of(address) in hosts):
+            why = "may stop too"
+        if why:
+            causes.append(f"{_name(evidence, address)} {why}.")
+    if 2 * len(causes) < len(evidence.nodes):
+        return None
+    effect = "Without a majority of the metaservers, one of two replicas cannot go on alone."
+    return ConflictError(
+        " ".join([*causes, effect]),
+        "Keep three metaservers running on three hosts. `curve health` says what they need.",
+    )
+
+
+def _survivor_refusal(
+    evidence: Evidence, copyset_id: int, others: Mapping[Server, str]
+) -> ConflictError:
+    causes = [f"{_name(evidence, each)} {why}." for each, why in others.items()]
+    survivor = _name(evidence, evidence.survivors[copyset_id])
+    effect = f"{survivor} has the only current copy of copyset {copyset_text(copyset_id)}."
+    return ConflictError(
+        " ".join([*causes, effect]),
+        "Wait until the second copy is back. `curve health` says what that needs.",
+    )
+
+
+def _unbreakable_refusal(copyset_id: int) -> ConflictError:
+    return ConflictError(
+        f"The voters of copyset {copyset_text(copyset_id)} are changing or unconfirmed, so one "
+        "replica cannot go on alone.",
+        "Try again in a moment. `curve task list` shows the moves.",
+    )
 
 
 def stragglers(evidence: Evidence) -> set[Server]:
@@ -122,7 +183,12 @@ def _groups(
                 r for r in reports.values() if r and r.role == common_pb2.REPLICA_ROLE_LEADER
             )
             led = max(leading, key=lambda report: report.term, default=None)
-            yield copyset_id, {i: _trouble(evidence, i, reports.get(i), led) for i in voters}
+            seen: dict[Server, str] = {
+                i: _trouble(evidence, i, reports.get(i), led) for i in voters
+            }
+            if survivor := evidence.survivors.get(copyset_id):
+                seen |= {i: _DEMOTED for i in voters if i != survivor}
+            yield copyset_id, seen
 
 
 def _is_judged(need: pb.StopNeed, stopping: Set[Server], voters: Sequence[bytes]) -> bool:
@@ -180,9 +246,9 @@ def _refusal(
     effect, remedy = f"That leaves {group} with {kept}.", _WAIT
     if need == pb.STOP_NEED_IO:
         effect = f"Stopping now would stop the I/O of {group}, which would keep {kept}."
-        if size < 3:
+        if size < 3 and copyset_id not in evidence.pairs:
             remedy = "A pool with fewer than 3 replicas needs all of them. Drain the chunkserver."
-        elif 2 * len(others) <= size:
+        elif 2 * len(others) <= size and not (copyset_id in evidence.pairs and others):
             remedy = "Take one failure domain at a time."
     elif len(others) < size:
         effect = f"A stop would leave {group} with {kept}."

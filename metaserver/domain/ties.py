@@ -7,14 +7,16 @@ asyncio loop.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 
 from metaserver.domain.state import MetaState
-from metaserver.features.pools.records import Pool
+from metaserver.domain.tables import Tables
+from metaserver.features.pools.records import Copyset, Pool
 from metaserver.features.replicas.records import Move, MoveReason, MoveStep, Tie
 
 
-def may_go_on(state: MetaState, asker: bytes, tie: Tie) -> bool:
+def may_go_on(state: MetaState | Tables, asker: bytes, tie: Tie) -> bool:
     """Whether the asker is certain to have every write, and the other cannot commit without it."""
     copyset = state.copysets.get(tie.copyset_id)
     if copyset is None or asker not in copyset.replicas:
@@ -28,6 +30,26 @@ def may_go_on(state: MetaState, asker: bytes, tie: Tie) -> bool:
         return is_other and (pool.breaks_ties or copyset.alone_since_ms != 0)
     is_pair = sorted(copyset.replicas) == sorted((asker, tie.other))
     return is_pair and pool.breaks_ties and not (move and _may_change_voters(move))
+
+
+def can_spare_one(tables: Tables, copyset: Copyset) -> bool:
+    """Whether either of its two replicas could go on without the other now."""
+    one, other = copyset.replicas
+    return may_go_on(tables, one, Tie(copyset.copyset_id, 0, other))
+
+
+def with_one_copy(state: MetaState | Tables) -> Iterator[Copyset]:
+    """The copysets that a tie-break has left with one current replica, and that want more."""
+    for copyset in state.copysets.values():
+        if copyset.alone_since_ms and state.pools[copyset.copyset_id >> 32].replica_count > 1:
+            yield copyset
+
+
+def with_returning(state: MetaState | Tables, copyset: Copyset) -> tuple[bytes, ...]:
+    """The stores of its replicas, and that of a demoted one which is to return."""
+    move = state.moves.get(copyset.copyset_id)
+    is_returning = move is not None and move.reason is MoveReason.RETURN and not move.cancelled
+    return (*copyset.replicas, move.target) if move and is_returning else copyset.replicas
 
 
 def _may_change_voters(move: Move) -> bool:

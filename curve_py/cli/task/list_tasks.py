@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from datetime import datetime
 from typing import Annotated
@@ -49,12 +50,27 @@ def run(
         output.table(
             asdict(tasks),
             ("copyset", "+from", "to", "step", "#filled", "#of", "#left", "why"),
-            [[names.told(cell) for cell in _row(task)] for task in tasks.running],
+            [[names.told(cell) for cell in row] for row in _rows(tasks.running)],
         )
     if not json:
         if unfinished := [t for t in tasks.transfers if t.state not in _ENDED]:
             output.table({}, COLUMNS, [transfer_row(each) for each in unfinished])
         output.result({}, *map(names.told, _lines(tasks)))
+
+
+def _rows(tasks: Sequence[TaskInfo]) -> Iterator[tuple[str, ...]]:
+    """A chunkserver can have a thousand demoted replicas, so those in one state share a row."""
+    returns: defaultdict[tuple[str, str, str], list[TaskInfo]] = defaultdict(list)
+    for task in tasks:
+        if task.reason == "return":
+            why = task.cancelled or task.why
+            why += f" (waits: {task.waits_for})" if task.waits_for else ""
+            returns[task.target_address, task.step, why].append(task)
+        else:
+            yield _row(task)
+    for (target, step, why), alike in returns.items():
+        name = alike[0].copyset + (f" and {len(alike) - 1} more" if alike[1:] else "")
+        yield name, "-", target, step, format_size(sum(t.done_bytes for t in alike)), "-", "", why
 
 
 def _row(task: TaskInfo) -> tuple[str, ...]:

@@ -69,7 +69,9 @@ def gather() -> Operation[Evidence]:
     """The evidence for the rule, as a client can learn it."""
     status = yield from _fresh_status()
     moves = (yield Rpc("ListTasks", pb.ListTasksRequest(page={"limit": 1}), _CALL_SECONDS)).running
-    learners = {move.copyset_id: move.target for move in moves if move.step != pb.MOVE_STEP_REMOVE}
+    demoted = {m.copyset_id: m.target for m in moves if m.reason == pb.MOVE_REASON_RETURN}
+    filling = (m for m in moves if m.step != pb.MOVE_STEP_REMOVE and m.copyset_id not in demoted)
+    learners = {move.copyset_id: move.target for move in filling}
     stores = {each.store_id: each for each in status.chunkservers}
     reports: dict[bytes, dict[int, common_pb2.ReplicaReport]] = {}
     voters = []
@@ -85,7 +87,8 @@ def gather() -> Operation[Evidence]:
     nodes = yield from ask_nodes([m.grpc_address for m in status.leader.members if m.grpc_address])
     behind = (each.store_id for each in status.store_lags if each.behind_count)
     lagging = {(store_id, each) for store_id in behind for each in reports.get(store_id, ())}
-    return Evidence(stores, reports, voters, nodes, lagging)
+    survivors = {i: s for i, each in voters if i in demoted for s in each if s != demoted[i]}
+    return Evidence(stores, reports, voters, nodes, lagging, survivors=survivors)
 
 
 def _fresh_status() -> Operation[pb.ClusterStatus]:

@@ -15,6 +15,7 @@ from curve_py.base import clock
 from curve_py.errors import ConflictError, CurveError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.stopping import Evidence, Server, check_stop
+from metaserver.domain import ties
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.limits import TURN_SECONDS
 from metaserver.domain.tables import Tables
@@ -54,13 +55,15 @@ class Maintenance:
         await _with_second_look(partial(self._set, command))
 
     async def _set(self, command: SetMaintenance, looks: list[Evidence]) -> None:
+        has_ties = any(pool.breaks_ties for pool in self._meta.replicator.state.pools.values())
+        nodes = await self._ask_nodes() if has_ties and command.until_ms else {}
         async with self._granting:
             state = await self._meta.replicator.read_barrier()
             stopping = entering(state.chunkservers, command)
             if stopping and command.request_id not in state.remembered:
                 servers = pb.Servers(store_ids=stopping)
                 request = pb.RequestStopRequest(need=pb.STOP_NEED_IO, stopping=servers)
-                await self._judge(request, {}, looks)
+                await self._judge(request, nodes, looks)
             await self._meta.change(command)
 
     async def request_stop(self, request: pb.RequestStopRequest) -> int:
@@ -158,14 +161,21 @@ def _evidence(
     tables: Tables, heard: Heard, stores: Mapping[bytes, pb.Chunkserver], nodes: Nodes
 ) -> Evidence:
     reports = {store_id: heartbeat.replicas for store_id, heartbeat in heard.heartbeats.items()}
-    return Evidence(stores, reports, list(voters_of(tables)), nodes, heard.lagging)
+    pairs = {
+        copyset_id: ties.can_spare_one(tables, copyset)
+        for copyset_id, copyset in tables.copysets.items()
+        if tables.pools[copyset_id >> 32].breaks_ties and len(copyset.replicas) == 2
+    }
+    survivors = {each.copyset_id: each.replicas[0] for each in ties.with_one_copy(tables)}
+    voters = list(voters_of(tables))
+    return Evidence(stores, reports, voters, nodes, heard.lagging, pairs, survivors)
 
 
 def voters_of(tables: Tables) -> Iterator[tuple[int, Sequence[bytes]]]:
     for copyset_id, copyset in tables.copysets.items():
         move = tables.moves.get(copyset_id)
         if move is None or move.step is not MoveStep.REMOVE:
-            yield copyset_id, copyset.replicas
+            yield copyset_id, ties.with_returning(tables, copyset)
         else:  # the target, if the move has one, votes already
             joint = [store for store in (*copyset.replicas, move.target) if store]
             yield copyset_id, joint

@@ -69,8 +69,8 @@ async def end_turn(replicator: Replicator, holder: str) -> None:
 async def _set_maintenance(
     replicator: Replicator, store_ids: Set[bytes], until_ms: int, holder: str
 ) -> None:
-    """The command refuses the stores of a pool with fewer than three replicas. They stop with the
-    turn alone.
+    """The command refuses the stores of a pool that needs all its replicas. They stop with the turn
+    alone.
     """
     if store_ids:
         command = SetMaintenance(b"", tuple(sorted(store_ids)), until_ms)

@@ -15,7 +15,7 @@ from curve_py.rules.space import kept_bytes
 from metaserver.domain.health_view import CopysetView, HealthView, StoreState, StoreView
 from metaserver.domain.tables import Tables
 from metaserver.features.pools.records import Copyset
-from metaserver.features.replicas.records import MoveStep
+from metaserver.features.replicas.records import Move, MoveReason, MoveStep
 from metaserver.service.health import TARGET_PATIENCE_SECONDS, Heard, Heartbeat
 from metaserver.service.losses import Evidence
 
@@ -45,7 +45,7 @@ def assess(
     }
     copysets = _CopysetViews(tables, heard, stores)
     filled = {
-        move.copyset_id: _bytes_there(heard, move.target, move.copyset_id)
+        move.copyset_id: _bytes_there(heard, move)
         for move in tables.moves.values()
         if move.step is not MoveStep.CANCEL
     }
@@ -193,13 +193,13 @@ def _is_apart(heard: Heard, store_id: bytes, report: pb.ReplicaReport, leader: b
     )
 
 
-def _bytes_there(heard: Heard, store_id: bytes, copyset_id: int) -> int:
-    report = heard.report_of(store_id, copyset_id)
+def _bytes_there(heard: Heard, move: Move) -> int:
+    report = heard.report_of(move.target, move.copyset_id)
     if report is None:
         return 0
     if report.role == pb.REPLICA_ROLE_SYNCING:
         return report.sync_bytes_done
-    return report.used_bytes
+    return 0 if move.reason is MoveReason.RETURN else report.used_bytes  # it had those before
 
 
 def _up(tables: Tables, heard: Heard) -> Iterator[tuple[bytes, Heartbeat]]:
@@ -256,17 +256,16 @@ def find_strays(tables: Tables, heard: Heard) -> dict[tuple[bytes, int], float]:
     Voters are never among them: metaservers that came back from an older state have older tables.
     """
     found = {}
-    # Of a hundred thousand leaders nearly all have no more peers than they should.
-    fewest = min((pool.replica_count for pool in tables.pools.values()), default=0)
     for copyset_id, (_, leader) in heard.leaders.items():
         report = heard.report_of(leader, copyset_id)
-        if report is None or len(report.peers) < fewest or copyset_id not in tables.copysets:
+        copyset = tables.copysets.get(copyset_id)
+        # Of a hundred thousand leaders nearly all have no more peers than they should.
+        if report is None or copyset is None or len(report.peers) < len(copyset.replicas):
             continue
         if copyset_id in tables.moves or heard.leader_of(copyset_id) is None:
             continue
         for peer in report.peers:
-            replicas = tables.copysets[copyset_id].replicas
-            if peer.role == pb.MEMBER_ROLE_LEARNER and peer.store_id not in replicas:
+            if peer.role == pb.MEMBER_ROLE_LEARNER and peer.store_id not in copyset.replicas:
                 found[peer.store_id, copyset_id] = heard.heartbeats[leader].received_at
     return found
 

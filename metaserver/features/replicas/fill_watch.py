@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from curve_py.proto import common_pb2 as pb
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.tables import Tables
-from metaserver.features.replicas.records import Move, MoveStep
+from metaserver.features.replicas.records import Move, MoveReason, MoveStep
 from metaserver.service.health import Heard
 
 # How often a fill may begin anew (another leader, a restart) and count as getting on.
@@ -109,6 +109,8 @@ def _is_waited_for(move: Move, seen: _Seen, heard: Heard) -> bool:
     """The move waits for the target, and for nobody else."""
     if not seen.leader or heard.state_of(move.target) is StoreState.UNKNOWN:
         return False
+    if move.reason is MoveReason.RETURN and heard.state_of(move.target) is not StoreState.UP:
+        return False  # its patience begins when its store is back
     if not seen.joined:
         return True
     report = heard.report_of(seen.leader, move.copyset_id)

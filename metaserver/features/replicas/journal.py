@@ -12,10 +12,10 @@ from dataclasses import dataclass
 
 from curve_py.base import clock
 from curve_py.base.types import copyset_text
-from metaserver.domain.health_view import HealthView
+from metaserver.domain.health_view import HealthView, StoreState
 from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.features.replicas.commands import CancelMove, StartMove
-from metaserver.features.replicas.records import Move, MoveStep
+from metaserver.features.replicas.records import Move, MoveReason, MoveStep
 from metaserver.features.replicas.scheduler.decisions import Decision, Need, NewLeader, Plan
 
 PASSES_MAX = 200
@@ -62,6 +62,7 @@ class Journal:
         self._plan = Plan((), (), 0, 0)
         self._moves: dict[int, Move] = {}
         self._began: dict[int, tuple[float, int]] = {}  # move -> when first seen, bytes there then
+        self._away: set[int] = set()  # the returns whose store is not up
         self._gained_bytes = 0
         self._ended_moves = 0
         self._samples: deque[_Sample] = deque()
@@ -101,6 +102,13 @@ class Journal:
             for move_id, move in current.items()
         }
         self._moves, self.filled = current, filled
+        self._away = {
+            move_id
+            for move_id, move in current.items()
+            if move.reason is MoveReason.RETURN
+            and move.step is not MoveStep.CANCEL
+            and health.store(move.target).state is not StoreState.UP
+        }
         if not current:
             self._samples.clear()
         self._samples.append(_Sample(now, self._gained_bytes, self._ended_moves))
@@ -110,6 +118,7 @@ class Journal:
     def progress(self) -> Progress:
         """As of the last pass."""
         running = [move for move in self._moves.values() if move.step is not MoveStep.CANCEL]
+        running = [move for move in running if move.move_id not in self._away]
         left_bytes = self._plan.queued_bytes + sum(self._left_bytes(move) for move in running)
         left_moves = self._plan.queued_moves + len(running)
         rate, moves_rate = self._rates()
@@ -121,9 +130,8 @@ class Journal:
             known = (rate or not left_bytes) and (moves_rate or left_bytes)
             seconds = max(by_bytes, by_moves) if known else None
         plan = self._plan
-        return Progress(
-            len(running), plan.queued_moves, left_bytes, rate, seconds, plan.notes, plan.needs
-        )
+        queued = plan.queued_moves + len(self._away)
+        return Progress(len(running), queued, left_bytes, rate, seconds, plan.notes, plan.needs)
 
     def _left_bytes(self, move: Move) -> int:
         if move.step is MoveStep.REMOVE:
@@ -146,7 +154,7 @@ class Journal:
     def seconds_left(self, move: Move) -> float | None:
         """Estimates the time that one move still needs, from its own rate so far."""
         began = self._began.get(move.move_id)
-        if began is None:
+        if began is None or move.reason is MoveReason.RETURN:  # what it lacks is not known
             return None
         since, first = began
         there = self.filled.get(move.copyset_id, 0)

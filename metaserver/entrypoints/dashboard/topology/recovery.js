@@ -8,6 +8,7 @@ import { Remedy } from "../widgets/indicators.js";
 import { Card, Table, textColumn } from "../widgets/layout.js";
 
 const STEPS = {
+  demote: "Going on without the replica",
   join: "Adding the replica",
   fill: "Backfilling",
   remove: "Removing the old replica",
@@ -31,7 +32,7 @@ const COLUMNS = [
   {
     title: "Copied",
     kind: "number",
-    cell: (task) => `${size(task.done_bytes)} of ${size(task.size_bytes)}`,
+    cell: (task) => size(task.done_bytes) + (task.reason === "return" ? "" : ` of ${size(task.size_bytes)}`),
   },
 ];
 

@@ -129,7 +129,9 @@ class Board:
             return
         self._leave(move.copyset_id, move.source, move.size_bytes)
         self._enter(move.copyset_id, move.target, self.left_bytes(move))
-        if move.step is not MoveStep.REMOVE and not self.is_halted(move):
+        # A host's demoted replicas all return at once, and must not hold up the rebuilds of others.
+        is_limited = move.step is not MoveStep.REMOVE and move.reason is not MoveReason.RETURN
+        if is_limited and not self.is_halted(move):
             self.occupy(move.copyset_id, move.target)
 
     def move(self, copyset_id: int, source: bytes, target: bytes) -> None:

@@ -109,6 +109,8 @@ def drain(draft: Draft) -> None:
                 draft.note(
                     f"{store.name} is drained, which waits until the pool is formed", copyset_id
                 )
+            elif draft.tables.copysets[copyset_id].alone_since_ms and draft.missing(copyset_id) > 0:
+                continue  # the only copy first gets a second one (counts.py)
             elif draft.board.may_leave(copyset_id, store):
                 _rebuild(draft, copyset_id, store, MoveReason.DRAIN, f"{store.name} is drained")
             else:

@@ -33,19 +33,27 @@ def review_moves(draft: Draft) -> None:
         if draft.board.is_halted(move):
             continue  # perhaps for ever: nothing waits for it
         draft.is_moving = True
-        draft.running += early
+        draft.running += early and move.reason is not MoveReason.RETURN
         draft.urgent |= move.reason in (MoveReason.REPLACE, MoveReason.DRAIN)
 
 
 def _is_only_hope(draft: Draft, move: Move) -> bool:
     """A demoted replica is the only other copy, so it is given up only for another store (R28)."""
-    target = draft.board.stores[move.target]
-    if move.reason is not MoveReason.RETURN or target.chunkserver.is_removed:
+    if move.reason is not MoveReason.RETURN:
         return False
-    is_stalled = target.view.state is StoreState.UP and bool(_why_stalled(draft, move))
-    if not (target.view.state.is_lost or is_stalled):
+    board, target = draft.board, draft.board.stores[move.target]
+    if target.chunkserver.is_removed:
+        return False
+    if board.sender(move.copyset_id) is None:  # the survivor may be lost
         return True
-    return not draft.board.candidates(move.copyset_id, b"", draft.limits.full_percent)
+    if draft.missing(move.copyset_id) <= 0:
+        return False
+    is_excused = target.is_in_maintenance or target.view.full
+    is_up = target.view.state is StoreState.UP
+    if not (target.view.state.is_lost or (is_up and not is_excused and _why_stalled(draft, move))):
+        return True
+    others = board.candidates(move.copyset_id, b"", draft.limits.full_percent)
+    return all(each is target for each in others)
 
 
 def _why_cancel(draft: Draft, move: Move) -> str:
