@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from curve_py.client import Cluster
 from curve_py.errors import CurveError
+from curve_py.proto import meta_pb2 as pb
 from harness.wait import eventually
 
 
 def alone(cluster: Cluster) -> int:
     """How many replicas are away, or on their way back."""
-    recovery = cluster.status().recovery
-    return recovery.running + recovery.queued
+    return len(cluster.client.call("ListTasks", pb.ListTasksRequest()).running)
 
 
 def wait_until_whole(cluster: Cluster) -> None:

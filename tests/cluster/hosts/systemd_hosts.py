@@ -25,6 +25,8 @@ REINSTALL = (
     "systemctl stop 'curve-*' && userdel curve && useradd --system another && rm -r /etc/curve "
     "/var/lib/curve-* /etc/systemd/system/curve-* /etc/systemd/system/*.wants/curve-*"
 )
+# A security update does the same. The host's root is an overlay, so only it sees the change.
+REPLACE_LIBRARY = "f=$(readlink -f /usr/lib/*/liburing.so.2) && cp $f $f.new && mv $f.new $f"
 
 
 def own_cgroup():
@@ -40,6 +42,7 @@ class SystemdHost:
     def __init__(self, directory, number, disks, switch=None, root="/"):
         directory.mkdir()
         self.disks, self._number, self._switch = disks, number, switch or self
+        self.address = f"10.0.0.{number}"
         self._cgroup = own_cgroup() / f"curve-test-{uuid.uuid4()}"
         self._cgroup.mkdir()
         enter = ["sh", "-c", 'echo $$ >"$0" && exec "$@"', self._cgroup / "cgroup.procs"]
@@ -63,7 +66,7 @@ class SystemdHost:
             port = f"port{self._number}"
             link = f"ip link add {port} up master eth0 type veth peer name eth0 netns {self.pid}"
             run_program("nsenter", "-t", self._switch.pid, "-n", *link.split())
-        self.run(f"ip addr add 10.0.0.{self._number}/24 dev eth0 && ip link set eth0 up")
+        self.run(f"ip addr add {self.address}/24 dev eth0 && ip link set eth0 up")
         self.run("ip route add default dev eth0")
 
     def _booted_pid(self):

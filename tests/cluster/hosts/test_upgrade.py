@@ -4,12 +4,10 @@ import json
 import re
 
 import pytest
-from cluster.hosts.systemd_hosts import VERIFIED_IO
+from cluster.hosts.systemd_hosts import REPLACE_LIBRARY, VERIFIED_IO
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 SERVICES = {"metaserver": "metaserver", "chunkserver-1": "chunkserver@1", "agent": "agent"}
-# A security update does the same. The host's root is an overlay, so only it sees the change.
-REPLACE_LIBRARY = "f=$(readlink -f /usr/lib/*/liburing.so.2) && cp $f $f.new && mv $f.new $f"
 
 
 def pids(host):

@@ -27,6 +27,7 @@ from curve_py.bench.temporary import temporary_cluster
 from curve_py.client import Cluster
 from curve_py.errors import CurveTimeoutError, InternalError
 from curve_py.local.cluster import COPYSETS, LocalCluster
+from curve_py.proto import meta_pb2 as pb
 
 from bench.features.everyday.devices import Device, new_device
 from bench.features.everyday.rates import write_during_flush
@@ -180,8 +181,7 @@ def _bring_back(local: LocalCluster) -> None:
     with Cluster.connect(local.directory.path) as cluster:
 
         def is_whole() -> bool:
-            recovery = cluster.status().recovery
-            return not (recovery.running or recovery.queued)
+            return not cluster.client.call("ListTasks", pb.ListTasksRequest()).running
 
         if not clock.poll(is_whole, _RETURN_SECONDS, 0.5):
             raise CurveTimeoutError(f"A replica has not returned within {_RETURN_SECONDS:g} s.")
