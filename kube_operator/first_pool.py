@@ -5,9 +5,10 @@ from __future__ import annotations
 import logging
 import time
 
+from curve_py.client.pools.operations import min_replicas_of
 from curve_py.errors import CurveError, ExistsError, InvalidError, UnsupportedError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.pool_settings import ACCEPT_RISK, are_in_force, min_replicas_of
+from curve_py.rules.pool_settings import ACCEPT_RISK, are_in_force
 from curve_py.service.meta_client import MetaClient
 
 # A chunkserver that comes later than this gets its share of the replicas by rebalancing.

@@ -50,3 +50,7 @@ class PoolInfo:
     min_replicas: int = 0  # the fewest with which I/O goes on: a majority, or 1 of 2
     # With replicas, reserve, headroom and WAL. None: not known yet.
     raw_bytes_per_usable_byte: float | None = field(default=None, compare=False)
+
+
+def majority_of(replica_count: int) -> int:
+    return replica_count // 2 + 1

@@ -48,15 +48,6 @@ def pool_settings(
     return settings
 
 
-def majority_of(replica_count: int) -> int:
-    return replica_count // 2 + 1
-
-
-def min_replicas_of(pool: pb.Pool) -> int:
-    """The fewest replicas with which a copyset of the pool serves."""
-    return pool.settings.min_replicas or majority_of(pool.replica_count)
-
-
 def parse_disk_class(text: str) -> str:
     """Returns the class in lower case, or "" for none. Raises InvalidError."""
     if is_none(text):

@@ -12,10 +12,9 @@ from curve_py.errors import InvalidError, NotFoundError, UnsupportedError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.project_pb2 import ListProjectsRequest
 from curve_py.records.by_name import record_from
-from curve_py.records.pools import PoolInfo
+from curve_py.records.pools import PoolInfo, majority_of
 from curve_py.records.qos import QosLimits
 from curve_py.rules.health.placement import placement_warning
-from curve_py.rules.pool_settings import min_replicas_of
 from curve_py.rules.selection import Selection
 
 _OPTIONAL: Final = (
@@ -126,6 +125,11 @@ def grow_pool(name: str, copyset_count: int | None, auto_grow: bool | None) -> O
     request = pb.GrowPoolRequest(name=name, copyset_count=copyset_count, auto_grow=auto_grow)
     answer = yield Rpc("GrowPool", request)
     return pool_info(answer)
+
+
+def min_replicas_of(pool: pb.Pool) -> int:
+    """The fewest replicas with which a copyset of the pool serves."""
+    return pool.settings.min_replicas or majority_of(pool.replica_count)
 
 
 def pool_info(message: pb.Pool) -> PoolInfo:

@@ -9,8 +9,9 @@ from curve_py.base.types import POOL_REPLICAS_MAX
 from curve_py.base.version import release_of
 from curve_py.errors import ConflictError, InvalidError, NoSpaceError
 from curve_py.parsing.sizes import format_size
+from curve_py.records.pools import majority_of
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
-from curve_py.rules.pool_settings import ACCEPT_RISK, majority_of
+from curve_py.rules.pool_settings import ACCEPT_RISK
 from metaserver.domain.placement import ImpossiblePlacementError, choose_domain, domain_of
 from metaserver.domain.state import MetaState
 from metaserver.features.members import tie_breakers
