@@ -70,8 +70,8 @@ PARAMETERS = {
     "policy create": "name all_volumes pools namespaces labels at cron every time_zone keep "
     "backup_to keep_backups rate verify_every key_file",
     "policy delete": "names",
-    "pool create": "name replicas min_replicas copysets auto_grow failure_domain -accept_risk disk_class "
-    f"overcommit trash_time locality {LIMITS}",
+    "pool create": "name replicas min_replicas copysets auto_grow failure_domain -accept_risk "
+    f"disk_class overcommit trash_time locality {LIMITS}",
     "pool delete": "names",
     "project create": f"name pools -adopt {LIMITS}",
     "project delete": "names",
