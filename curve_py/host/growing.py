@@ -129,7 +129,9 @@ def _standing_by(host: Host, disk: DiskRecord) -> Iterator[None]:
                 patience_seconds=WAIT_SECONDS,
             )
             run(host.cluster.client, request)
-            if any(pool.replicas_fewest < 3 for pool in host.cluster.pools()):
+            if any(
+                pool.replicas_fewest <= min(2, pool.min_replicas) for pool in host.cluster.pools()
+            ):
                 host.note(
                     "A pool has fewer than three replicas, so its I/O waits during the restart."
                 )

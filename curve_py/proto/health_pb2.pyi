@@ -288,3 +288,24 @@ class FileSystemSpace(_message.Message):
     total_bytes: int
     free_bytes: int
     def __init__(self, path: _Optional[str] = ..., total_bytes: _Optional[int] = ..., free_bytes: _Optional[int] = ...) -> None: ...
+
+class OneCopy(_message.Message):
+    __slots__ = ("pool_id", "survivors", "volume_names", "has_more_volumes")
+    class Survivor(_message.Message):
+        __slots__ = ("store_id", "copyset_count", "since_ms")
+        STORE_ID_FIELD_NUMBER: _ClassVar[int]
+        COPYSET_COUNT_FIELD_NUMBER: _ClassVar[int]
+        SINCE_MS_FIELD_NUMBER: _ClassVar[int]
+        store_id: bytes
+        copyset_count: int
+        since_ms: int
+        def __init__(self, store_id: _Optional[bytes] = ..., copyset_count: _Optional[int] = ..., since_ms: _Optional[int] = ...) -> None: ...
+    POOL_ID_FIELD_NUMBER: _ClassVar[int]
+    SURVIVORS_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_NAMES_FIELD_NUMBER: _ClassVar[int]
+    HAS_MORE_VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    pool_id: int
+    survivors: _containers.RepeatedCompositeFieldContainer[OneCopy.Survivor]
+    volume_names: _containers.RepeatedScalarFieldContainer[str]
+    has_more_volumes: bool
+    def __init__(self, pool_id: _Optional[int] = ..., survivors: _Optional[_Iterable[_Union[OneCopy.Survivor, _Mapping]]] = ..., volume_names: _Optional[_Iterable[str]] = ..., has_more_volumes: _Optional[bool] = ...) -> None: ...

@@ -342,7 +342,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class ClusterStatus(_message.Message):
-    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "near_limits", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "copies", "stalls", "long_migrations", "troubled_mirrors", "store_lags", "log_awaits_enable", "clock_doubt", "losses", "operator_report", "policy_troubles", "device_troubles", "silent_exporters", "crash_loops", "former_metaserver_count", "shared_disks", "clock_skews", "unreadable", "metadata_copy_trouble", "data_losses")
+    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "near_limits", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "copies", "stalls", "long_migrations", "troubled_mirrors", "store_lags", "log_awaits_enable", "clock_doubt", "losses", "operator_report", "policy_troubles", "device_troubles", "silent_exporters", "crash_loops", "former_metaserver_count", "shared_disks", "clock_skews", "unreadable", "metadata_copy_trouble", "data_losses", "one_copies")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     CHUNKSERVERS_FIELD_NUMBER: _ClassVar[int]
@@ -388,6 +388,7 @@ class ClusterStatus(_message.Message):
     UNREADABLE_FIELD_NUMBER: _ClassVar[int]
     METADATA_COPY_TROUBLE_FIELD_NUMBER: _ClassVar[int]
     DATA_LOSSES_FIELD_NUMBER: _ClassVar[int]
+    ONE_COPIES_FIELD_NUMBER: _ClassVar[int]
     cluster: ClusterInfo
     leader: NodeStatus
     chunkservers: _containers.RepeatedCompositeFieldContainer[Chunkserver]
@@ -433,7 +434,8 @@ class ClusterStatus(_message.Message):
     unreadable: _containers.RepeatedCompositeFieldContainer[UnreadableSectors]
     metadata_copy_trouble: str
     data_losses: DataLosses
-    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., near_limits: _Optional[_Iterable[_Union[NearLimit, _Mapping]]] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ..., stalls: _Optional[_Iterable[_Union[VolumeStall, _Mapping]]] = ..., long_migrations: _Optional[_Iterable[str]] = ..., troubled_mirrors: _Optional[_Iterable[_Union[_mirror_pb2.Mirror, _Mapping]]] = ..., store_lags: _Optional[_Iterable[_Union[_health_pb2.StoreLag, _Mapping]]] = ..., log_awaits_enable: _Optional[bool] = ..., clock_doubt: _Optional[str] = ..., losses: _Optional[_Union[LossSummary, _Mapping]] = ..., operator_report: _Optional[_Union[_health_pb2.OperatorReport, _Mapping]] = ..., policy_troubles: _Optional[_Iterable[_Union[_policy_pb2.PolicyTrouble, _Mapping]]] = ..., device_troubles: _Optional[_Iterable[_Union[_health_pb2.DeviceTrouble, _Mapping]]] = ..., silent_exporters: _Optional[_Iterable[_Union[_health_pb2.SilentExporter, _Mapping]]] = ..., crash_loops: _Optional[_Iterable[_Union[_health_pb2.CrashLoop, _Mapping]]] = ..., former_metaserver_count: _Optional[int] = ..., shared_disks: _Optional[_Iterable[_Union[SharedDisks, _Mapping]]] = ..., clock_skews: _Optional[_Iterable[_Union[_health_pb2.ClockSkew, _Mapping]]] = ..., unreadable: _Optional[_Iterable[_Union[UnreadableSectors, _Mapping]]] = ..., metadata_copy_trouble: _Optional[str] = ..., data_losses: _Optional[_Union[DataLosses, _Mapping]] = ...) -> None: ...
+    one_copies: _containers.RepeatedCompositeFieldContainer[_health_pb2.OneCopy]
+    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., near_limits: _Optional[_Iterable[_Union[NearLimit, _Mapping]]] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ..., stalls: _Optional[_Iterable[_Union[VolumeStall, _Mapping]]] = ..., long_migrations: _Optional[_Iterable[str]] = ..., troubled_mirrors: _Optional[_Iterable[_Union[_mirror_pb2.Mirror, _Mapping]]] = ..., store_lags: _Optional[_Iterable[_Union[_health_pb2.StoreLag, _Mapping]]] = ..., log_awaits_enable: _Optional[bool] = ..., clock_doubt: _Optional[str] = ..., losses: _Optional[_Union[LossSummary, _Mapping]] = ..., operator_report: _Optional[_Union[_health_pb2.OperatorReport, _Mapping]] = ..., policy_troubles: _Optional[_Iterable[_Union[_policy_pb2.PolicyTrouble, _Mapping]]] = ..., device_troubles: _Optional[_Iterable[_Union[_health_pb2.DeviceTrouble, _Mapping]]] = ..., silent_exporters: _Optional[_Iterable[_Union[_health_pb2.SilentExporter, _Mapping]]] = ..., crash_loops: _Optional[_Iterable[_Union[_health_pb2.CrashLoop, _Mapping]]] = ..., former_metaserver_count: _Optional[int] = ..., shared_disks: _Optional[_Iterable[_Union[SharedDisks, _Mapping]]] = ..., clock_skews: _Optional[_Iterable[_Union[_health_pb2.ClockSkew, _Mapping]]] = ..., unreadable: _Optional[_Iterable[_Union[UnreadableSectors, _Mapping]]] = ..., metadata_copy_trouble: _Optional[str] = ..., data_losses: _Optional[_Union[DataLosses, _Mapping]] = ..., one_copies: _Optional[_Iterable[_Union[_health_pb2.OneCopy, _Mapping]]] = ...) -> None: ...
 
 class DataLosses(_message.Message):
     __slots__ = ("volumes", "count")
@@ -1810,18 +1812,20 @@ class GetVolumeConditionsRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_ids: _Optional[_Iterable[int]] = ..., without_space: _Optional[bool] = ..., without_healthy: _Optional[bool] = ...) -> None: ...
 
 class VolumeCondition(_message.Message):
-    __slots__ = ("volume_id", "health", "problem", "used_bytes", "is_estimate")
+    __slots__ = ("volume_id", "health", "problem", "used_bytes", "is_estimate", "one_copy_since_ms")
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     HEALTH_FIELD_NUMBER: _ClassVar[int]
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
     USED_BYTES_FIELD_NUMBER: _ClassVar[int]
     IS_ESTIMATE_FIELD_NUMBER: _ClassVar[int]
+    ONE_COPY_SINCE_MS_FIELD_NUMBER: _ClassVar[int]
     volume_id: int
     health: str
     problem: str
     used_bytes: int
     is_estimate: bool
-    def __init__(self, volume_id: _Optional[int] = ..., health: _Optional[str] = ..., problem: _Optional[str] = ..., used_bytes: _Optional[int] = ..., is_estimate: _Optional[bool] = ...) -> None: ...
+    one_copy_since_ms: int
+    def __init__(self, volume_id: _Optional[int] = ..., health: _Optional[str] = ..., problem: _Optional[str] = ..., used_bytes: _Optional[int] = ..., is_estimate: _Optional[bool] = ..., one_copy_since_ms: _Optional[int] = ...) -> None: ...
 
 class VolumeConditions(_message.Message):
     __slots__ = ("volumes",)

@@ -77,9 +77,9 @@ class TaskInfo:
     source_address: str
     target_store_id: str
     target_address: str
-    reason: str  # replace, drain, count, space, domain, class, balance
+    reason: str  # return, replace, drain, count, space, domain, class, balance
     why: str
-    step: str  # join, fill, remove, cancel; of an ended one: done, cancelled
+    step: str  # demote, join, fill, remove, cancel; of an ended one: done, cancelled
     size_bytes: int
     done_bytes: int
     started_at_ms: int

@@ -18,6 +18,14 @@ def loss_cause(lost_at_ms: int) -> str:
     )
 
 
+def one_copy_since(since_ms: int, now_ms: int) -> str:
+    """Like "since 2027-01-10 04:55:15 UTC (12 min)"."""
+    when = datetime.fromtimestamp(since_ms // 1000, UTC)
+    hours, minutes = divmod(max(0, now_ms - since_ms) // 60_000, 60)
+    age = f"{hours} h {minutes} min" if hours else f"{minutes or 'under 1'} min"
+    return f"since {when:%Y-%m-%d %H:%M:%S} UTC ({age})"
+
+
 def loss_problem(name: str, lost_at_ms: int) -> str:
     command = curve_command("volume acknowledge-loss {} {}", name, lost_at_ms)
     return (

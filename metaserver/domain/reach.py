@@ -48,6 +48,16 @@ def reached_indexes(pool: Pool, volume: Volume) -> frozenset[int]:
     return _hashed_indexes(volume.placement_id, regions, count)
 
 
+def reaches_any(pool: Pool, volume: Volume, indexes: frozenset[int]) -> bool:
+    """Like `reached_indexes`, but it stops at the first of these positions."""
+    count, regions = copyset_count(pool, volume), region_count(volume)
+    if all(index >= count for index in indexes):
+        return False
+    return regions >= _REGIONS_PER_COPYSET_MAX * count or any(
+        copyset_index(volume.placement_id, region, count) in indexes for region in range(regions)
+    )
+
+
 def reached_copysets(state: MetaState, volume: Volume) -> list[Copyset]:
     """In order of id. The volume need not be in the state, but its pool must be."""
     first = volume.pool_id << 32

@@ -7,7 +7,7 @@ asyncio loop.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from metaserver.domain.state import MetaState
@@ -50,6 +50,12 @@ def with_returning(state: MetaState | Tables, copyset: Copyset) -> tuple[bytes, 
     move = state.moves.get(copyset.copyset_id)
     is_returning = move is not None and move.reason is MoveReason.RETURN and not move.cancelled
     return (*copyset.replicas, move.target) if move and is_returning else copyset.replicas
+
+
+def as_returned(state: MetaState | Tables, copysets: Iterable[Copyset]) -> Iterator[Copyset]:
+    """For counts of space, in which a demoted replica keeps its place."""
+    for each in copysets:
+        yield replace(each, replicas=with_returning(state, each)) if each.alone_since_ms else each
 
 
 def _may_change_voters(move: Move) -> bool:

@@ -145,6 +145,7 @@ CASES = {
     ),
     "CurveCopysetsDegraded": (15, POOL, degraded(3, 2), degraded(0, 0), degraded(3, 3)),
     "CurveCopysetsAtRisk": (30, POOL, degraded(3, 2), degraded(0, 0), degraded(3, 3)),
+    "CurveOneCopy": of_finding("one_copy", 10, pool="p"),
     "CurveCopysetsWithoutLeader": of_finding("copysets_without_leader", 2, pool="p"),
     "CurveReplicasShareServer": sharing("server"),
     "CurveReplicasShareZone": sharing("zone"),

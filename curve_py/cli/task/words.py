@@ -36,7 +36,9 @@ def progress_sentence(progress: RecoveryInfo) -> str:
 def task_sentence(task: TaskInfo) -> str:
     """An ended one."""
     way = f"{task.source_address} to {task.target_address}"
-    if not task.source_address:
+    if task.reason == "return":
+        way = f"return of {task.target_address}"
+    elif not task.source_address:
         way = f"adding {task.target_address}"
     elif not task.target_address:
         way = f"dropping {task.source_address}"
@@ -44,4 +46,6 @@ def task_sentence(task: TaskInfo) -> str:
     if task.cancelled:
         return f"{what} given up: {task.cancelled}"
     seconds = max(0, task.ended_at_ms - task.started_at_ms) / 1000
+    if task.reason == "return":  # it has copied only what had changed
+        return f"{what} done, after {format_seconds(round(seconds))} with one copy"
     return f"{what} done, {format_size(task.size_bytes)} in {seconds:.1f} s"

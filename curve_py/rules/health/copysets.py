@@ -113,7 +113,9 @@ def _recovery(survey: Survey) -> Iterator[Draft]:
     for note, need in zip(recovery.notes, recovery.needs, strict=True):
         yield _obstacle(note, need, survey)
     started_before_ms = survey.now_ms - 1000 * _STALLED_SECONDS
-    stalled = [task for task in survey.idle_tasks if task.started_at_ms < started_before_ms]
+    # A demoted replica waits for its store, and `one_copy` reports that.
+    moves = (task for task in survey.idle_tasks if task.reason != pb.MOVE_REASON_RETURN)
+    stalled = [task for task in moves if task.started_at_ms < started_before_ms]
     if stalled:
         names = some([copyset_text(task.copyset_id) for task in stalled])
         yield finding(

@@ -20,6 +20,7 @@ from curve_py.rules.health.memory import memory_findings
 from curve_py.rules.health.metaservers import metaserver_findings
 from curve_py.rules.health.migrations import migration_findings
 from curve_py.rules.health.mirrors import mirror_findings
+from curve_py.rules.health.one_copy import one_copy_findings
 from curve_py.rules.health.operator import operator_findings, reported_findings
 from curve_py.rules.health.platforms import site_of
 from curve_py.rules.health.policies import policy_findings
@@ -82,6 +83,7 @@ def _findings(survey: Survey) -> Iterator[Draft]:
     yield from memory_findings(survey)
     yield from metaserver_findings(survey)
     yield from migration_findings(survey)
+    yield from one_copy_findings(survey)
     yield from operator_findings(survey.status.operator_report)
     yield from pool_findings(survey)
     yield from quorum_findings(survey)

@@ -69,6 +69,10 @@ CODES: dict[str, tuple[Severity, str]] = {
         _ERROR,
         "Copysets have lost their majority for good, and wait for an operator.",
     ),
+    "only_copy_down": (
+        _ERROR,
+        "The one of two replicas that went on alone does not serve, so I/O waits for it.",
+    ),
     "copysets_without_leader": (_ERROR, "Copysets have no leader, so their I/O waits."),
     "copysets_cut_off": (
         _ERROR,
@@ -157,6 +161,7 @@ CODES: dict[str, tuple[Severity, str]] = {
         _WARN,
         "Replicas on a chunkserver may have lost writes, and wait for their peers to restore them.",
     ),
+    "one_copy": (_WARN, "One of two replicas has gone on alone, so new writes are on one disk."),
     "copysets_at_risk": (
         _WARN,
         "Degraded copysets have at most a bare majority left, or no leader.",

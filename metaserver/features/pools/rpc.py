@@ -21,6 +21,7 @@ from metaserver.domain.results import RefusedError
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.tenant_settings import QUOTA_MAX
+from metaserver.domain.ties import as_returned
 from metaserver.domain.touches import VOLUME
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.members.records import Member
@@ -236,12 +237,11 @@ def pool_message(state: MetaState, pool: Pool, heard: Heard) -> pb.Pool:
         zones = find_sharing(state.copysets_of(pool), chunkservers, FailureDomain.ZONE)
     disks = state.disks_for(pool)
     others = neighbours(state, pool.settings, pool.pool_id)
-    counts = {len(copyset.replicas) for copyset in state.copysets_of(pool)}
+    copysets = list(as_returned(state, state.copysets_of(pool)))
+    counts = {len(copyset.replicas) for copyset in copysets}
     provisionable = quotas.provisionable_bytes(state, pool)
     provisioned = state.provisioned_bytes[pool.pool_id]
-    space = filling_of(
-        pool, state.copysets_of(pool), chunkservers, heard, provisioned, provisionable
-    )
+    space = filling_of(pool, copysets, chunkservers, heard, provisioned, provisionable)
     trash_ids, trash_bytes = (
         visible_ids(state, By.POOL_TRASH, pool.name),
         state.trash_bytes[pool.pool_id],

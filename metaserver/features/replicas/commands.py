@@ -321,7 +321,7 @@ class EndMove(Command[Done]):
 
 def _ended(state: MetaState, command: EndMove) -> Text | None:
     move = state.moves.get(command.copyset_id)
-    # A host's returns share one event (TieBreaks.end_return).
+    # A host's returns share one event (TieBreaks.note_return).
     if move is None or move.cancelled or move.reason is MoveReason.RETURN:
         return None
     return _event("move.finish", command.copyset_id, _way(state, move), move.why)

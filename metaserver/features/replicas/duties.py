@@ -282,6 +282,12 @@ class Recovery:
         is_guarded = ties.guards_promotion(self._state, move)
         if move.may_vote or not (is_guarded or move.reason is MoveReason.RETURN):
             return True
+        stores = map(
+            self._state.chunkservers.__getitem__, self._state.copysets[move.copyset_id].replicas
+        )
+        if is_guarded and any(each.maintenance_until_ms for each in stores):  # it may stop now
+            self.journal.waits[move.copyset_id] = "another replica is in maintenance"
+            return False
         if not self._keeps_up(move):
             self.journal.waits[move.copyset_id] = "the learner is not filled yet"
             return False
@@ -450,6 +456,7 @@ class Recovery:
                 out=move.leaving if move.copyset_id in self._reconsidered else b"",
             )
         )
+        await self.ties.note_return(move)
 
     # --- Asking leaders -------------------------------------------------------------------------
 

@@ -13,10 +13,12 @@ from collections.abc import Sequence
 
 from curve_py.base import clock
 from metaserver.domain import ties
+from metaserver.domain.event_texts import Text, store_names
 from metaserver.domain.ports import ChunkserverGateway, UnreachableError
 from metaserver.domain.state import MetaState
 from metaserver.features.replicas.commands import BreakTies, EndDemotions
-from metaserver.features.replicas.records import Move, MoveStep, Tie
+from metaserver.features.replicas.records import Move, MoveReason, MoveStep, Tie
+from metaserver.service.event_origin import event_of
 from metaserver.service.health import Health
 from metaserver.service.passes import for_each
 from metaserver.service.replicator import Replicator
@@ -40,6 +42,7 @@ class TieBreaks:
         self._gateway = gateway
         self._health = health
         self._outages: dict[bytes, list[float]] = {}  # by store: when it was demoted
+        self._returned: dict[bytes, int] = {}  # by store: the newest move that an event covers
 
     @property
     def _state(self) -> MetaState:
@@ -74,6 +77,22 @@ class TieBreaks:
             _PENALTY_SECONDS * 2.0 ** (len(times) - _OUTAGES_FREE - 1), _PENALTY_SECONDS_MAX
         )
         return max(0.0, times[-1] + penalty - clock.monotonic())
+
+    async def note_return(self, move: Move) -> None:
+        """After the end of a move. A store's returns get one event, when the last has ended."""
+        if move.reason is not MoveReason.RETURN or move.cancelled:
+            return
+        state, store_id = self._state, move.target
+        returns = (each for each in state.moves.values() if each.reason is MoveReason.RETURN)
+        if any(each.target == store_id for each in returns):
+            return
+        # Moves that end together all get here.
+        ended = (i for i, each in state.finished_moves.items() if each.target == store_id)
+        ended_id = max(ended, default=0)
+        if self._returned.get(store_id) != ended_id:
+            self._returned[store_id] = ended_id
+            text = Text("copyset.return", store_names(state, store_id), "has its votes again")
+            await self._replicator.record(event_of(text))
 
     async def demote(self) -> None:
         """The duty. A survivor that does not answer holds up no other."""

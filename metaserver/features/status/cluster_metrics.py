@@ -27,6 +27,7 @@ from metaserver.domain.placement import find_sharing
 from metaserver.domain.quotas import provisionable_bytes
 from metaserver.domain.state import MetaState
 from metaserver.domain.tables import Tables
+from metaserver.domain.ties import with_one_copy
 from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
 from metaserver.features.pools.records import FailureDomain, Pool
 from metaserver.features.replicas.duties import shortest_rest
@@ -89,6 +90,8 @@ _POOL = declare(
     copysets_in_maintenance="Degraded copysets that have a leader, and lack only replicas that "
     "are in maintenance.",
     copysets_at_risk="Degraded copysets that one more failure would stop, or that have stopped.",
+    copysets_with_one_copy="Copysets in which one of two replicas has gone on alone.",
+    one_copy_seconds="For how long the earliest of those has had one copy, or 0.",
     copysets_without_leader="Copysets without a leader. Their I/O waits.",
     copysets_sharing_server="Copysets with two replicas on one server.",
     copysets_sharing_zone="Copysets with two replicas in one zone, if the pool is spread by zone.",
@@ -252,6 +255,9 @@ def _pool_values(
     conditions = count_by_pool(tables, heard)
     planned = count_planned(tables, heard)
     spaces = space_by_pool(tables, heard, volume_bytes, provisionable)
+    alone: dict[int, list[int]] = {pool_id: [] for pool_id in tables.pools}
+    for each in with_one_copy(tables):
+        alone[each.copyset_id >> 32].append(clock.now_ms() - each.alone_since_ms)
     for pool_id, pool in tables.pools.items():
         counts = conditions[pool_id]
         is_by_zone = pool.failure_domain is FailureDomain.ZONE
@@ -260,6 +266,8 @@ def _pool_values(
             "copysets_degraded": counts.degraded,
             "copysets_in_maintenance": planned[pool_id],
             "copysets_at_risk": counts.at_risk,
+            "copysets_with_one_copy": len(alone[pool_id]),
+            "one_copy_seconds": max([0, *alone[pool_id]]) / 1000,
             "copysets_without_leader": counts.without_leader,
             "copysets_sharing_server": _sharing(tables, pool, FailureDomain.SERVER),
             "copysets_sharing_zone": is_by_zone and _sharing(tables, pool, FailureDomain.ZONE),

@@ -8,23 +8,26 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Any
 
 from curve_py.access.key import Role
+from curve_py.base import clock
 from curve_py.base.types import CONDITION_VOLUMES_MAX
 from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.data_loss import LOST_HEALTH, loss_problem
+from curve_py.rules.data_loss import LOST_HEALTH, loss_problem, one_copy_since
 from metaserver.api.conditions import is_assigned
 from metaserver.api.rpc import VIEWERS, Calls, rpc, to
+from metaserver.domain import ties
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import UnreachableError
-from metaserver.domain.reach import reached_copysets
+from metaserver.domain.reach import reached_indexes
 from metaserver.domain.state import MetaState
 from metaserver.domain.tables import Tables
 from metaserver.features.gateways.duties import Gateways
+from metaserver.features.pools.records import Copyset
 from metaserver.features.shares.duties import Shares
 from metaserver.features.status.copyset_condition import CopysetCounts, degraded_copysets
 from metaserver.features.status.pool_space import full_copysets
@@ -36,6 +39,43 @@ from metaserver.service.unreadable import with_lost_sectors
 
 _SEE = "See: curve health"
 _SOUND = CopysetCounts()
+
+
+@dataclass(frozen=True, slots=True)
+class _Reach:
+    """What holds for the copysets of a volume. The large volumes of a pool share one."""
+
+    counts: CopysetCounts = _SOUND
+    is_full: bool = False
+    one_copy_since_ms: int = 0
+    store_ids: Set[bytes] = frozenset()
+    answering_mean: float = 0.0  # replicas of a copyset whose stores have told their space
+
+
+def _reach_of(
+    copysets: Sequence[Copyset],
+    degraded: Mapping[int, CopysetCounts],
+    full: Set[int],
+    alone: Mapping[int, int],
+    answering: Set[bytes],
+) -> _Reach:
+    ids = [each.copyset_id for each in copysets]
+    replicas = [store_id for each in copysets for store_id in each.replicas]
+    troubles = [degraded[i] for i in ids if i in degraded]
+    counts = CopysetCounts(
+        len(troubles),
+        len(troubles),
+        sum(each.at_risk for each in troubles),
+        sum(each.without_leader for each in troubles),
+        sum(each.cut_off for each in troubles),
+    )
+    return _Reach(
+        counts,
+        not full.isdisjoint(ids),
+        min((alone[i] for i in ids if i in alone), default=0),
+        set(replicas),
+        sum(map(answering.__contains__, replicas)) / max(1, len(ids)),
+    )
 
 
 @dataclass
@@ -52,10 +92,12 @@ class ConditionCalls(Calls):
             raise InvalidError(f"One call reports on at most {CONDITION_VOLUMES_MAX} volumes.")
         state = await self._replicator.read_barrier()
         volumes = _own_volumes(state, request.volume_ids)
-        stores_of = {}
+        stores_of, copysets_of = {}, {}
         for pool_id in {volume.pool_id for volume in volumes}:
-            copysets = state.copysets_of(state.pools[pool_id])
+            copysets = list(ties.as_returned(state, state.copysets_of(state.pools[pool_id])))
+            copysets_of[pool_id] = copysets
             stores_of[pool_id] = {store for copyset in copysets for store in copyset.replicas}
+        alone = {each.copyset_id: each.alone_since_ms for each in ties.with_one_copy(state)}
         heard = self._meta.health.heard()
         tables = Tables.of(state)
         unheard = {i for i in state.chunkservers if heard.state_of(i) is StoreState.UNKNOWN}
@@ -71,34 +113,38 @@ class ConditionCalls(Calls):
         known = state.chunkservers.keys() - unheard if request.without_space else set(space)
         answer = pb.VolumeConditions()
         whole_pools = {pool_id for pool_id, stores in stores_of.items() if stores <= known}
-        async for volume_id in in_slices(each.volume_id for each in volumes):
-            state = self._state
+        reaches: dict[tuple[int, frozenset[int]], _Reach] = {}
+        async for listed in in_slices(volumes):
+            state, volume_id = self._state, listed.volume_id
             volume = state.volumes.get(volume_id)
             if volume is None:
                 continue
-            is_whole = volume.pool_id in whole_pools
-            is_sound = is_whole and volume.pool_id not in troubled_pools
-            reach = [] if is_sound else reached_copysets(state, volume)
-            counts = sum((degraded.get(c.copyset_id, _SOUND) for c in reach), _SOUND)
-            is_full = any(each.copyset_id in full for each in reach)
+            pool_id = listed.pool_id  # the volume may have moved to another pool meanwhile
+            is_whole, reach = pool_id in whole_pools, _Reach()
+            if pool_id in troubled_pools or not is_whole:
+                key = pool_id, reached_indexes(tables.pools[pool_id], listed)
+                if key not in reaches:
+                    own = [copysets_of[pool_id][index] for index in key[1]]
+                    reaches[key] = _reach_of(own, degraded, full, alone, space.keys())
+                reach = reaches[key]
             health, problem = self._health(
                 volume,
-                counts,
+                reach,
                 is_stalled=volume_id in stalled,
-                is_full=is_full,
                 has_lost_sectors=volume_id in unreadable,
             )
-            if unheard and any(unheard.intersection(each.replicas) for each in reach):
+            if not unheard.isdisjoint(reach.store_ids):
                 health, problem = "unknown", "A new leader has not heard all its chunkservers yet."
             if request.without_healthy and health == "healthy":
                 continue
             condition = answer.volumes.add(volume_id=volume_id, health=health, problem=problem)
+            condition.one_copy_since_ms = reach.one_copy_since_ms
             if request.without_space:
                 continue
             copies: float = state.pools[volume.pool_id].replica_count
             if not is_whole:
-                condition.is_estimate = any(s not in space for c in reach for s in c.replicas)
-                copies = sum(s in space for c in reach for s in c.replicas) / max(1, len(reach))
+                condition.is_estimate = not reach.store_ids <= space.keys()
+                copies = reach.answering_mean
             if copies:
                 condition.used_bytes = round(
                     sum(each[volume_id] for each in space.values()) / copies
@@ -127,14 +173,13 @@ class ConditionCalls(Calls):
     def _health(
         self,
         volume: Volume,
-        counts: CopysetCounts,
+        reach: _Reach,
         *,
         is_stalled: bool,
-        is_full: bool,
         has_lost_sectors: bool,
     ) -> tuple[str, str]:
         """The worst that is true of the volume, and why."""
-        state = self._state
+        state, counts = self._state, reach.counts
         if counts.without_leader:
             return "unavailable", f"{counts.without_leader} of its copysets have no leader. {_SEE}"
         if volume.volume_id in state.snapshots.damaged:
@@ -150,7 +195,7 @@ class ConditionCalls(Calls):
             problem = self._gateways.heartbeats.problem_of(export, volume)
         if problem:
             return "not served", problem
-        if is_full:
+        if reach.is_full:
             return "full", f"Some of its copysets refuse writes that need new space. {_SEE}"
         if is_stalled:
             return "stalled", f"A client reports requests that get no answer. {_SEE}"
@@ -158,6 +203,9 @@ class ConditionCalls(Calls):
             return LOST_HEALTH, loss_problem(volume.name, volume.loss_mark)
         if has_lost_sectors:
             return LOST_HEALTH, f"No replica has some of its sectors, so their reads fail. {_SEE}"
+        if reach.one_copy_since_ms:
+            since = one_copy_since(reach.one_copy_since_ms, clock.now_ms())
+            return "at risk", f"Some of its data has had one current copy {since}. {_SEE}"
         if counts.at_risk:
             return (
                 "at risk",

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from metaserver.domain.health_view import CopysetView
 from metaserver.domain.tables import Tables
+from metaserver.domain.ties import with_returning
 from metaserver.features.pools.records import Copyset
 from metaserver.features.replicas.assess import assess
 from metaserver.service.health import Heard
@@ -81,11 +82,12 @@ def count_planned(tables: Tables, heard: Heard) -> Counter[int]:
         return Counter()
     view = assess(tables, heard)
     counts: Counter[int] = Counter()
-    for copyset_id in {each for store_id in resting for each in tables.held[store_id]}:
+    returning = {i for i, move in tables.moves.items() if move.target in resting}
+    for copyset_id in returning.union(*(tables.held[store_id] for store_id in resting)):
         seen = view.copyset(copyset_id)
         if seen.leader is None:
             continue
-        missing = {*tables.copysets[copyset_id].replicas} - seen.healthy
+        missing = {*with_returning(tables, tables.copysets[copyset_id])} - seen.healthy
         if missing and missing <= resting:
             counts[copyset_id >> 32] += 1
     return counts

@@ -15,6 +15,7 @@ from curve_py.proto.common_pb2 import StoreUsage
 from curve_py.rules.space import refuses_writes, unusable_by_store, usable_bytes
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.tables import Tables
+from metaserver.domain.ties import as_returned
 from metaserver.features.pools.records import Copyset
 from metaserver.features.pools.space import filling_of
 from metaserver.service.health import Heard
@@ -47,8 +48,8 @@ def space_by_pool(
     A store that is down counts with its last report. One that is gone or has failed has no usage.
     """
     copysets: dict[int, list[Copyset]] = {pool_id: [] for pool_id in tables.pools}
-    for copyset_id, copyset in tables.copysets.items():
-        copysets[copyset_id >> 32].append(copyset)
+    for copyset in as_returned(tables, tables.copysets.values()):
+        copysets[copyset.copyset_id >> 32].append(copyset)
     replica_counts = {
         pool_id: Counter(store_id for copyset in own for store_id in copyset.replicas)
         for pool_id, own in copysets.items()

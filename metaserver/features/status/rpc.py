@@ -55,6 +55,7 @@ from metaserver.features.status.exporters import silent_exporters
 from metaserver.features.status.lag_watch import LagWatch
 from metaserver.features.status.loss_summary import summarize_losses
 from metaserver.features.status.near_limits import near_limits
+from metaserver.features.status.one_copy import one_copies
 from metaserver.features.status.operator_rpc import OperatorCalls
 from metaserver.features.status.pool_space import unusable_bytes
 from metaserver.features.status.rebuild_space import Shortage, rebuild_shortages
@@ -155,6 +156,7 @@ class StatusCalls(Calls):
         used_bytes = sum(server.usage.used_bytes for server in there)
         losses = await summarize_losses(state, self._meta.health)
         policy_troubles = await all_troubles(state, self._workers)
+        alone = await one_copies(state, {each.pool_id for each in visible_pools(state)})
         pools = {each.pool_id: each for each in visible_pools(state)}
         if is_limited():
             by_pool = {i: each for i, each in by_pool.items() if i in pools}
@@ -189,6 +191,7 @@ class StatusCalls(Calls):
             gateway_count=len(state.gateways),
             export_count=len(visible_among(state, state.exports)),
             losses=losses,
+            one_copies=alone,
             data_losses=_data_losses(state),
             policy_troubles=policy_troubles,
             metadata_reverted=self._replicator.is_reverted,

@@ -59,6 +59,12 @@ _PROTECTION = MetricSpec(
     "1 for the volume's state in `curve protection`.",
     ("pool", "volume", "state"),
 )
+_ONE_COPY = MetricSpec(
+    "curve_volume_one_copy_timestamp_seconds",
+    "gauge",
+    "Since when a part of it has had one current copy of two. Otherwise the series is absent.",
+    ("pool", "volume"),
+)
 _IOPS_LIMIT = MetricSpec(
     "curve_volume_iops_limit",
     "gauge",
@@ -77,7 +83,7 @@ _OMITTED = MetricSpec(
     "gauge",
     f"Volumes beyond the first {VOLUMES_MAX:,}, which lack these metrics.",
 )
-METRICS = (_USED, _BACKUP, _PROTECTION, _IOPS_LIMIT, _BANDWIDTH_LIMIT, _OMITTED)
+METRICS = (_USED, _BACKUP, _PROTECTION, _ONE_COPY, _IOPS_LIMIT, _BANDWIDTH_LIMIT, _OMITTED)
 
 _Row = tuple[int, str, str, str, int]  # id, pool, name, state, and the backup's time in ms
 
@@ -139,11 +145,13 @@ class VolumeMetrics:
         ids = self._replicator.state.plain_ids[:VOLUMES_MAX]
         omitted_count = self._replicator.state.plain_volume_count - len(ids)
         used: dict[int, int] = {}
+        alone: dict[int, int] = {}
         for first in range(0, len(ids), CONDITION_VOLUMES_MAX):
             some = ids[first : first + CONDITION_VOLUMES_MAX]
             request = GetVolumeConditionsRequest(volume_ids=some)
             answer = await self._conditions.GetVolumeConditions(request, None)
             used |= {e.volume_id: e.used_bytes for e in answer.volumes if e.HasField("used_bytes")}
+            alone |= {e.volume_id: e.one_copy_since_ms for e in answer.volumes}
         state = self._replicator.state
         judge = Protection(state, self._workers, self._sightings, self._notes.damaged())
         # The judging yields to renames, and Prometheus refuses a series that appears twice.
@@ -153,7 +161,7 @@ class VolumeMetrics:
             pool = state.pools[volume.pool_id].name
             rows[volume.name] = (volume.volume_id, pool, volume.name, word, ms)
             limits[volume.volume_id] = effective_limits(state, volume)
-        families = _Families(list(rows.values()), used, limits, omitted_count)
+        families = _Families(list(rows.values()), used, alone, limits, omitted_count)
         return await asyncio.to_thread(generate_latest, families)
 
 
@@ -161,6 +169,7 @@ class VolumeMetrics:
 class _Families(Collector):
     _rows: Sequence[_Row]
     _used: Mapping[int, int]
+    _alone_since_ms: Mapping[int, int]
     _limits: Mapping[int, QosLimits]
     _omitted_count: int
 
@@ -169,6 +178,8 @@ class _Families(Collector):
         yield _USED.family(((pool, name), used[i]) for i, pool, name, _, _ in rows if i in used)
         yield _BACKUP.family(((pool, name), ms / 1000) for _, pool, name, _, ms in rows if ms)
         yield _PROTECTION.family(((pool, name, state), 1) for _, pool, name, state, _ in rows)
+        since = ((pool, name, self._alone_since_ms.get(i)) for i, pool, name, _, _ in rows)
+        yield _ONE_COPY.family(((pool, name), ms / 1000) for pool, name, ms in since if ms)
         for spec, field in ((_IOPS_LIMIT, "iops"), (_BANDWIDTH_LIMIT, "bandwidth")):
             yield spec.family(
                 ((pool, name, direction), limit)

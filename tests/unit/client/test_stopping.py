@@ -1,5 +1,7 @@
 """The rule that decides whether servers may stop."""
 
+from dataclasses import replace
+
 import pytest
 
 from curve_py.errors import ConflictError, UnavailableError
@@ -129,3 +131,51 @@ def test_an_earlier_look_excuses_a_moving_leadership_but_no_server_that_is_away(
     for trouble in ("dead", "hung", "full", "resting"):
         with pytest.raises(ConflictError):
             look("ok ok ok", f"ok {trouble} ok")
+
+
+def pair(replicas, metaservers="ok ok ok", can_break=True):
+    return replace(evidence(replicas, metaservers), pairs={1: can_break})
+
+
+@pytest.mark.parametrize(
+    ("found", "needs"),
+    [
+        (pair("ok ok"), "IO MAJORITY ALL"),
+        (pair("ok ok", can_break=False), ""),
+        (pair("ok resting"), ""),
+        (pair("ok damaged"), ""),
+        (pair("ok dead"), ""),
+        (pair("ok full"), "MAJORITY ALL"),
+        (pair("ok ok", "ok dead ok"), "IO MAJORITY"),
+        (pair("ok ok", "ok dead dead"), ""),
+    ],
+)
+def test_one_of_two_stops_only_while_the_other_can_go_on_alone(found, needs):
+    assert met(found, b"\0") == needs
+
+
+def test_both_of_two_do_not_stop_for_a_maintenance():
+    assert met(pair("ok ok"), b"\0", b"\1", needs="IO") == ""
+
+
+def test_the_metaserver_of_its_host_does_not_count_for_one_of_two():
+    found = pair("ok ok", "ok dead ok")
+    assert met(found, b"\0", "0") == ""
+    found = replace(found, nodes={f"10.0.0.{n}:1": each for n, each in found.nodes.items()})
+    found.stores[b"\0"].data_address = "10.0.0.0:2"
+    assert met(found, b"\0") == "MAJORITY"  # only a maintenance may stop the whole host
+    found.stores[b"\0"].data_address = "10.0.0.1:2"
+    assert met(found, b"\0") == "IO MAJORITY"
+
+
+@pytest.mark.parametrize("demoted", ["dead", "learner", "full", "ok"])
+def test_the_survivor_never_stops_and_the_demoted_replica_may(demoted):
+    found = replace(evidence(f"{demoted} ok"), survivors={1: b"\1"})
+    assert met(found, b"\1") == met(found, needs="ALL NONE") == ""
+    assert met(found, b"\0") == "IO MAJORITY ALL"
+    assert stragglers(found) == {b"\0"}
+
+
+def test_the_survivor_does_not_stop_after_the_other_was_given_up():
+    with pytest.raises(ConflictError, match="the only current copy"):
+        check_stop(replace(evidence("ok"), survivors={1: b"\0"}), pb.STOP_NEED_ALL, {b"\0"})

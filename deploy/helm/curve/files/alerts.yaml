@@ -35,7 +35,7 @@ groups:
             code!~"copysets_degraded|corruption_found|disk_slow|export_cannot_move",
             code!~"failure_domain_shared|gateway_down|link_bad|memory_low|mirror_lagging",
             code!~"mirror_split|mirror_stopped|pool_nearly_full|quota_reached|recovery_stalled",
-            code!~"replicas_differ|scrub_overdue|share_nearly_full|shares_cannot_move"}[90s]))
+            code!~"one_copy|replicas_differ|scrub_overdue|share_nearly_full|shares_cannot_move"}[90s]))
           unless on (job, code, subject) (
             label_replace(
               last_over_time(curve_health_finding{job=~"curve.*", code="metaserver_down"}[90s]),
@@ -170,6 +170,18 @@ groups:
           remedy: >-
             Stop no other chunkserver. Start the ones that `curve health` names, or add one so that
             their replicas can be rebuilt.
+      - alert: CurveOneCopy
+        expr: |-
+          max by (job, pool) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code="one_copy"}[90s]),
+            "pool", "$1", "subject", "(.*)"))
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: New writes to volumes of pool {{ $labels.pool }} are on one disk only.
+          remedy: >-
+            Start the chunkserver that `curve health` names, or add one. The metric
+            curve_volume_one_copy_timestamp_seconds names the volumes, and since when.
       - alert: CurveCopysetsWithoutLeader
         expr: |-
           max by (job, pool) (label_replace(last_over_time(

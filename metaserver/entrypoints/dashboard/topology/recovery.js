@@ -32,7 +32,8 @@ const COLUMNS = [
   {
     title: "Copied",
     kind: "number",
-    cell: (task) => size(task.done_bytes) + (task.reason === "return" ? "" : ` of ${size(task.size_bytes)}`),
+    cell: (task) =>
+      size(task.done_bytes) + (task.reason === "return" ? "" : ` of ${size(task.size_bytes)}`),
   },
 ];
 

@@ -86,10 +86,14 @@ def _check_majority(
     resting = [voter.data_address for voter in others if voter.maintenance_until_ms]
     causes = [f" Chunkserver {address} is in maintenance." for address in resting]
     serving_count = len(others) - len(causes)
-    if 2 * serving_count > len(voters) or (pool.breaks_ties and serving_count == len(voters) - 1 == 1):
+    if 2 * serving_count > len(voters) or (
+        pool.breaks_ties and serving_count == len(voters) - 1 == 1
+    ):
         return
     if pool.breaks_ties:
-        remedy = "Wait until the copyset has another replica that serves, and is not in maintenance."
+        remedy = (
+            "Wait until the copyset has another replica that serves, and is not in maintenance."
+        )
     elif len(voters) < 3:
         remedy = "A pool with fewer than 3 replicas needs all of them. Drain the chunkserver."
     elif 2 * len(others) <= len(voters):

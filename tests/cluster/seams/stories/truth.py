@@ -25,6 +25,7 @@ _BAD_DISK = {Defect.DISK_HANGS, Defect.DISK_FAILS, Defect.DISK_FULL}
 _NO_LEADER = ("metaservers_unreachable", "metaservers_no_quorum", "metaserver_leader_unreachable")
 _COPYSET_STATES = ("copysets_without_leader", "copysets_at_risk", "copysets_degraded")
 _FROM_SILENCE = ("chunkserver_down", "chunkserver_gone", "recovery_stalled", *_COPYSET_STATES)
+_FROM_SILENCE += ("one_copy", "only_copy_down")
 
 Claim = Callable[["Truth", Finding], object]
 CLAIMS: dict[str, Claim] = {}
@@ -355,6 +356,16 @@ def _lost_disks_had_a_majority(truth: Truth, finding: Finding) -> bool:
 @claim("replicas_contradicted")
 def _most_replicas_were_reverted(truth: Truth, finding: Finding) -> bool:
     return sum(Defect.REVERTED in m.past_defects for m in truth.servers.members(CHUNKSERVER)) > 1
+
+
+@claim("one_copy")
+def _lacks_its_second_replica(truth: Truth, finding: Finding) -> bool:
+    return _copyset_count(finding) <= truth.copyset_counts("copysets_degraded", finding.subject)[-1]
+
+
+@claim("only_copy_down")
+def _survivor_is_out(truth: Truth, finding: Finding) -> bool:
+    return truth.is_doubtful(truth.servers[finding.subject])
 
 
 @claim("replicas_missing")

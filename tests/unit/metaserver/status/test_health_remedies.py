@@ -82,6 +82,8 @@ def troubled_servers():
     counts = status.pool_conditions.add(pool_id=2, rebuild_lack_bytes=1, rebuild_domain="h")
     counts.copysets_degraded = counts.copysets_at_risk = counts.copysets_without_leader = 1
     counts.copysets_cut_off = 1
+    alone = status.one_copies.add(pool_id=2, volume_names=["v"], has_more_volumes=True)
+    alone.survivors.add(store_id=IDS[4], copyset_count=1, since_ms=NOW_MS)
     status.losses.lost.add(pool_id=2, copyset_count=1, store_ids=IDS[:1])
     status.pools.add(id=3, name="r", replica_count=3, store_ids=IDS)
     blocked = status.losses.blocked.add(pool_id=3, copyset_count=1, full_store_ids=IDS[:1])
