@@ -74,7 +74,10 @@ class Network:
         description = local.directory.load()
         names = [chunkserver.name for chunkserver in description.chunkservers]
         hosts = dict(zip(names, self._first_hosts(len(names)), strict=True))
-        readdress(local, lambda name: hosts[name].address if name in hosts else ROUTER)
+        # A pool that breaks ties needs metaservers with different addresses.
+        routed = {each.name: f"198.18.1.{n}" for n, each in enumerate(description.metaservers, 1)}
+        router_ip(*(f"address replace {address}/32 dev lo" for address in routed.values()))
+        readdress(local, lambda name: hosts[name].address if name in hosts else routed[name])
         local.processes = _HostProcesses(local, hosts)
 
     def namespaces(self, count: int) -> dict[str, str]:
