@@ -70,7 +70,7 @@ class TieBreaks:
 
     def seconds_until_vote(self, store_id: bytes) -> float:
         """For how long a demoted replica on this store stays a learner, even if it keeps up."""
-        times = self._outages.get(store_id, ())
+        times = self._outages.get(store_id, [])
         if len(times) <= _OUTAGES_FREE:
             return 0.0
         penalty = min(
