@@ -37,6 +37,12 @@ def test_a_fixed_seed():
 
 @pytest.mark.long
 @pytest.mark.timeout(0)
+def test_a_seed_with_two_replicas():
+    runner.run(int(SEED or 1), rounds=1, metaserver_count=3)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(0)
 def test_random_seeds():
     deadline = time.monotonic() + LONG_SECONDS
     while time.monotonic() < deadline:

@@ -17,6 +17,7 @@ class Pool:
     copyset_count: int
     trash_seconds: int = 0
     replica_count: int = 3
+    breaks_ties: bool = False  # one of its two replicas goes on alone
     locality: str = "zone"  # the default, because each chunkserver has a zone of its own
 
 

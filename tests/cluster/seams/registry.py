@@ -10,6 +10,7 @@ WAIT_SECONDS = 200  # a wait that ends before its step does can say what it has 
 
 DECK = []  # the steps of one round
 COMMANDS = set()
+TIE_STEPS = set()
 CLAIMS = {}  # by command: the step that checks what it reports
 SET_UPS, CHECKS, REPAIRS, RELEASES, CLEAN_UPS = [], [], [], [], []
 
@@ -48,6 +49,12 @@ def claim(*commands):
 def set_up(function):
     """Runs once, before the first round."""
     SET_UPS.append(function)
+    return function
+
+
+def with_tie_breakers(function):
+    """Leaves a step out of a run with fewer than three metaservers, which break no ties."""
+    TIE_STEPS.add(function)
     return function
 
 

@@ -51,7 +51,7 @@ def run(seed, rounds, metaserver_count):
         print(f"seed {seed}")
         try:
             number = 0
-            for step in _steps(seed, rounds):
+            for step in _steps(seed, rounds, metaserver_count):
                 if step not in _WAITS:  # they choose nothing, so a seed's plot ignores them
                     number += 1
                 note(f"{number:3} {step.__name__}", indent="")
@@ -65,14 +65,18 @@ def run(seed, rounds, metaserver_count):
             raise
 
 
-def _steps(seed, rounds):
-    order = random.Random(seed)
-    yield from (wait_for_features, *registry.SET_UPS)
+def _steps(seed, rounds, metaserver_count):
+    order, left_out = random.Random(seed), registry.TIE_STEPS if metaserver_count < 3 else ()
+    set_ups, deck, checks = (
+        [each for each in steps if each not in left_out]
+        for steps in (registry.SET_UPS, registry.DECK, registry.CHECKS)
+    )
+    yield from (wait_for_features, *set_ups)
     for number in range(1, rounds + 1):
-        yield from order.sample(registry.DECK, len(registry.DECK))
+        yield from order.sample(deck, len(deck))
         if number == rounds:
             yield from dict.fromkeys(registry.CLAIMS.values())
-        yield from (*registry.CHECKS, *_WAITS)
+        yield from (*checks, *_WAITS)
     yield from (delete_everything, *registry.CLEAN_UPS, space_comes_back)
 
 

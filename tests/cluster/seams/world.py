@@ -14,7 +14,7 @@ import random
 import pytest
 from cluster.seams.content import BLOCK, SIZES, Content, areas
 from cluster.seams.model import Pool, Snapshot, Volume
-from cluster.seams.registry import RELEASES, STEP_SECONDS_MAX
+from cluster.seams.registry import RELEASES, STEP_SECONDS_MAX, WAIT_SECONDS
 from harness.models.volume import KIB
 from harness.wait import eventually
 
@@ -58,6 +58,16 @@ class World:
         """For a verb that needs all servers. No kill follows in this step."""
         self.fault.result()
         self.servers.heal()
+
+    def await_all_replicas(self):
+        def is_whole():
+            counts = {pool.id: pool.replica_count for pool in self.pools}
+            copysets = self.client.copysets()
+            return not self.client.tasks().running and all(
+                len(each.replicas) == counts.get(each.copyset_id >> 32) for each in copysets
+            )
+
+        eventually(is_whole, "all replicas", seconds=WAIT_SECONDS, pause_seconds=0.2)
 
     # --- Choosing -------------------------------------------------------------------------------
 

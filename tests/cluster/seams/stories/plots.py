@@ -18,11 +18,15 @@ class Plot:
     restarts_all: bool = False  # after the faults, in any order
     is_idle: bool = False  # no I/O draws attention to the faults
     gone_after_seconds: int = 10
+    breaks_ties: bool = False  # in the pool of two, which takes three metaservers
 
 
 FIXED = {
     "hung-disk": Plot(
-        [faults.DiskHangs("chunkserver-2"), faults.CutOff("metaserver-3")], 3, is_idle=True
+        [faults.DiskHangs("chunkserver-2"), faults.CutOff("metaserver-3")],
+        3,
+        is_idle=True,
+        breaks_ties=True,
     ),
     "dead-disk": Plot([faults.DiskDies("chunkserver-1")]),
     "reverted-majority": Plot(
@@ -57,6 +61,7 @@ def _draw(choice: random.Random) -> Plot:
         restarts_all=choice.random() < 0.35,
         is_idle=choice.random() < 0.3,
         gone_after_seconds=choice.choice((10, 600)),
+        breaks_ties=choice.random() < 0.6 and counts[METASERVER] == 3,
     )
 
 

@@ -1,6 +1,7 @@
 """One story: verbs, faults, and the four checks. launch.py runs it as a program.
 
 1. If health says OK, the data equals the model, and a pool of three survives the loss of a server.
+   So does a pool of two that breaks ties.
 2. Otherwise a finding names the faulty part, and none claims anything false (truth.py).
 3. The remedies lead back to OK (remedies.py), and nothing is lost without consent (losses.py).
 4. Each request has ended, or a true finding says what it waits for (truth.py).
@@ -124,10 +125,19 @@ class Story:
     def create_pools(self, world: World) -> None:
         """Each pool gets a volume with stripes on all its stores, so that each fault hits it."""
         for count in self.plot.replica_counts[1:]:
+            breaks_ties = count == 2 and self.plot.breaks_ties
             info = world.client.create_pool(
-                f"r{count}", replica_count=count, copyset_count=COPYSETS, accept_risk=True
+                f"r{count}",
+                replica_count=count,
+                min_replicas=1 if breaks_ties else None,
+                copyset_count=COPYSETS,
+                accept_risk=True,
             )
-            world.pools.append(Pool(info.pool_id, info.name, COPYSETS, replica_count=count))
+            world.pools.append(
+                Pool(
+                    info.pool_id, info.name, COPYSETS, replica_count=count, breaks_ties=breaks_ties
+                )
+            )
         stripes = {"stripe_unit_bytes": BLOCK, "stripe_count": MIB // BLOCK}
         for pool in world.pools:
             info = world.client.volumes().create(world.free_name(), MIB, pool=pool.name, **stripes)
@@ -254,7 +264,8 @@ class Story:
             self.note((lost := world.random.choice(spared or members)).name)
             self.servers.switch_off(lost)
         for record in world.volumes + world.snapshots:
-            if getattr(record, "volume", record).pool.replica_count == 3:
+            pool = getattr(record, "volume", record).pool
+            if pool.replica_count == 3 or pool.breaks_ties:
                 world.verify(record)
         world.scribble(self._wide[0])
 

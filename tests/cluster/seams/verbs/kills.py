@@ -20,6 +20,8 @@ def soon(world, *actions):
 def kill_chunkserver(world):
     """It stays down until another server is killed or a verb needs it."""
     world.heal()
+    if any(pool.breaks_ties for pool in world.pools):
+        world.await_all_replicas()  # or it might have the only copy
     world.note(name := world.random.choice(world.servers.chunkservers))
     soon(world, lambda: world.servers.crash(name))
 

@@ -132,9 +132,9 @@ def settle(world, saved):
         seconds=STEP_SECONDS_MAX,
     )
     eventually(lambda: not client.status().deletions_pending, seconds=STEP_SECONDS_MAX)
-    copyset_count = sum(pool.copyset_count for pool in world.pools)
+    replica_count = sum(pool.copyset_count * pool.replica_count for pool in world.pools)
     eventually(
-        lambda: all(each.replica_count == copyset_count for each in client.chunkservers()),
+        lambda: sum(each.replica_count for each in client.chunkservers()) == replica_count,
         seconds=STEP_SECONDS_MAX,
     )
 
