@@ -251,7 +251,11 @@ class AdminServicer(ChunkserverAdminServicer):
 
     async def ObeyTies(self, request: pb.ObeyTiesRequest, _: Any) -> pb.ObeyTiesResponse:
         self._check(request.header, request.store_id)
-        ties = [(t.copyset_id, t.term, self._member(t.other_store_id)) for t in request.ties]
+        ties = []
+        for each in request.ties:
+            # An order without another store only makes a leader of that term begin a new one.
+            other = self._member(each.other_store_id) if each.other_store_id else bytes(16)
+            ties.append((each.copyset_id, each.term, other))
         return pb.ObeyTiesResponse(passed_copyset_ids=(await self._store.break_ties(ties)).passed)
 
     async def RemoveReplica(

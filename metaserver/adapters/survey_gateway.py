@@ -72,12 +72,14 @@ class GrpcSurveyGateway(GrpcLayerGateway):
 
 def _replica(store: Chunkserver, report: common_pb2.ReplicaReport) -> SeenReplica:
     others = (peer.store_id for peer in report.peers if peer.role == common_pb2.MEMBER_ROLE_VOTER)
+    learners = (p.store_id for p in report.peers if p.role == common_pb2.MEMBER_ROLE_LEARNER)
     leads = report.role == common_pb2.REPLICA_ROLE_LEADER and report.config_committed
     return SeenReplica(
         report.term,
         report.last_index,
         can_vote=not report.damaged and report.role not in _WITHOUT_VOTE,
         voters=(store.store_id, *others) if leads else (),
+        learners=tuple(learners) if leads else (),
     )
 
 

@@ -25,6 +25,7 @@ class SeenReplica:
     last_index: int = 0
     can_vote: bool = True
     voters: tuple[bytes, ...] = ()  # only of a leader whose configuration is committed
+    learners: tuple[bytes, ...] = ()  # likewise
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +120,12 @@ class Survey:
         """Empty if the copyset has no leader."""
         leader = self.leaders.get(copyset_id)
         return self.holders[copyset_id][leader].voters if leader else ()
+
+    def demoted(self, copyset_id: int) -> bytes:
+        """The learner of a leader that is the only voter, as after a tie-break (R28); or empty."""
+        leader = self.leaders.get(copyset_id)
+        seen = self.holders[copyset_id][leader] if leader else SeenReplica()
+        return seen.learners[0] if len(seen.voters) == 1 and seen.learners else b""
 
     def volume_ids(self) -> list[int]:
         return sorted(self._traces)

@@ -75,6 +75,28 @@ def begin_breaking(state: MetaState, pool: Pool) -> None:
             state.moves[move.copyset_id] = replace(move, may_vote=True)
 
 
+def await_return(state: MetaState, copyset_id: int, learner: bytes, since_ms: int) -> None:
+    """Starts the move that makes a voter of the learner that was found beside a sole voter."""
+    state.moves[copyset_id] = Move(
+        state.next_version(),
+        copyset_id,
+        source=b"",
+        target=learner,
+        reason=MoveReason.RETURN,
+        why="the copyset went on without this replica",
+        size_bytes=0,
+        started_at_ms=since_ms,
+        step=MoveStep.FILL,
+        listed=True,
+    )
+
+
+def awaits_word(state: MetaState, copyset: Copyset) -> bool:
+    """Whether it is doubted, and nothing changes its members, so that its leader's word counts."""
+    is_changing = copyset.copyset_id in state.moves or copyset.copyset_id in state.write_offs
+    return copyset.doubted and not is_changing
+
+
 def tie_pool_ids(state: MetaState) -> list[int]:
     """The pools in which one of two voters may be stale. That outlasts the pool's setting."""
     returning = (i >> 32 for i, move in state.moves.items() if move.reason is MoveReason.RETURN)

@@ -258,13 +258,14 @@ class Evidence:
         """During a move, only the copyset itself knows which of these are its voters."""
         replicas = frozenset(copyset.replicas)
         yield replicas
-        if copyset.doubted:  # either may have gone on alone (R28)
-            yield from (frozenset({each}) for each in replicas)
+        widest = replicas
         if move := self.tables.moves.get(copyset.copyset_id):
             widest = replicas | {move.target} if move.listed else replicas
             yield widest
             if move.step is MoveStep.REMOVE:
                 yield widest - {move.source}
+        if copyset.doubted:  # any of them may have gone on alone (R28)
+            yield from (frozenset({each}) for each in widest)
 
     def _unformed(self, copyset: Copyset) -> tuple[bytes, ...]:
         return self.tables.pools[copyset.copyset_id >> 32].unformed_for(copyset.copyset_id)

@@ -22,6 +22,7 @@ from metaserver.domain.transfers import reload_pool
 from metaserver.features.chunkservers.records import ChunkserverLife
 from metaserver.features.pools.records import Copyset, Locality
 from metaserver.features.replicas.records import (
+    Confirmation,
     FinishedMove,
     Move,
     MoveReason,
@@ -186,6 +187,8 @@ def start_move(state: MetaState, command: StartMove) -> Move:
         raise RefusedError(Reason.CONFLICT, f"A replica of copyset {name} is on its way already.")
     if copyset.copyset_id in state.write_offs:  # R12: who joins now might let clients in
         raise RefusedError(Reason.CONFLICT, f"Copyset {name} goes on without its majority first.")
+    if copyset.doubted and copyset.replicas[1:]:  # R28: its table may be a guess
+        raise RefusedError(Reason.CONFLICT, f"The voters of copyset {name} are not confirmed yet.")
     missing = state.pools[copyset.copyset_id >> 32].replica_count - len(copyset.replicas)
     adds = command.changes_count and not command.source and missing > 0
     drops = command.changes_count and not command.target and missing < 0
@@ -469,6 +472,53 @@ def allow_promotion(state: MetaState, command: AllowPromotion) -> Done:
     state.moves[move.copyset_id] = replace(move, may_vote=True)
     state.next_version()
     return Done(changed=True)
+
+
+@since(LOG_0_7)
+@dataclass(frozen=True, slots=True)
+class ConfirmVoters(Command[Done]):
+    """Corrects the tables of doubted copysets, or ends their doubts, and then those of pools."""
+
+    confirmations: tuple[Confirmation, ...]
+    at_ms: int
+    request_id: bytes = b""
+
+
+@handles(ConfirmVoters, NOTHING, fates.MEMBERS_READ, QUIET)
+def confirm_voters(state: MetaState, command: ConfirmVoters) -> Done:
+    changed = [each for each in command.confirmations if _confirm(state, each, command.at_ms)]
+    settled = [
+        pool
+        for pool in state.pools.values()
+        if pool.has_doubts and not any(each.doubted for each in state.copysets_of(pool))
+    ]
+    for pool in settled:
+        state.pools[pool.pool_id] = replace(pool, has_doubts=False)
+        state.next_version()
+    return Done(changed=bool(changed or settled))
+
+
+def _confirm(state: MetaState, found: Confirmation, at_ms: int) -> bool:
+    copyset = state.copysets.get(found.copyset_id)
+    if copyset is None or copyset.version != found.version or not ties.awaits_word(state, copyset):
+        return False
+    if any(store not in state.chunkservers for store in found.voters):
+        return False
+    learner = found.learner if found.learner in state.chunkservers else b""
+    if found.voters == copyset.replicas and not learner:
+        if found.is_final:
+            state.copysets[found.copyset_id] = replace(copyset, doubted=False)
+            state.next_version()
+        return found.is_final
+    since_ms = (copyset.alone_since_ms or at_ms) if learner else 0
+    if learner:
+        ties.await_return(state, found.copyset_id, learner, since_ms)
+    if copyset.preferred_leader not in found.voters:
+        copyset = replace(copyset, preferred_leader=found.voters[0], pinned=False)
+    corrected = replace(copyset, replicas=found.voters, preference_told=False)
+    _put_copyset(state, replace(corrected, alone_since_ms=since_ms))
+    state.changes.moves = True
+    return True
 
 
 # --- Preferred leaders --------------------------------------------------------------------------

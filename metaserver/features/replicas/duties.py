@@ -50,6 +50,7 @@ from metaserver.features.replicas.commands import (
     EndMove,
 )
 from metaserver.features.replicas.departure import lost_members, may_vote, who_goes
+from metaserver.features.replicas.doubts import Doubts
 from metaserver.features.replicas.fill_watch import FillWatch
 from metaserver.features.replicas.journal import Journal
 from metaserver.features.replicas.records import Move, MoveReason, MoveStep
@@ -133,9 +134,10 @@ class Recovery:
         self._config_indexes: dict[int, int] = {}  # by copyset, as its leader has last confirmed it
         self.journal = Journal()
         self.ties = TieBreaks(replicator, gateway, health)
+        self._doubts = Doubts(replicator, gateway, health)
 
     def all(self) -> list[Callable[[], Awaitable[None]]]:
-        moving = [self.schedule, self.ties.demote, self.carry_moves]
+        moving = [self.schedule, self.ties.demote, self._doubts.resolve, self.carry_moves]
         return [*moving, self.tell_preferences, self.clean_up, self.limit]
 
     @property

@@ -18,6 +18,7 @@ from curve_py.base import clock
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import ChunkserverGateway, Survivor, UnreachableError, WriteOffStep
 from metaserver.domain.state import MetaState
+from metaserver.features.pools.records import Copyset
 from metaserver.features.replicas.commands import KeepReplica
 from metaserver.features.replicas.consent import fence_users, mark_losses
 from metaserver.features.replicas.records import FORCED_TERMS, WriteOff
@@ -63,7 +64,8 @@ class ForcedElections:
         since = self._leaderless_since.pop(copyset_id, clock.monotonic())
         found: dict[bytes, Survivor] = {}
         silent = ""
-        for store in dict.fromkeys((*members, *record.abandoned, *contradicted)):
+        former = self._former_members(record)
+        for store in dict.fromkeys((*members, *record.abandoned, *contradicted, *former)):
             if state.chunkservers[store].is_removed:
                 continue
             try:
@@ -93,11 +95,22 @@ class ForcedElections:
             voters = (found.get(store) for store in state.copysets[copyset_id].replicas)
             lacks_a_vote = any(each and each.why and not each.term for each in voters)  # no replica
             # Only KeepReplica makes the table name a demoted replica again (R28).
-            was_alone = state.copysets[copyset_id].alone_since_ms != 0
+            was_alone = _may_be_stale(state.copysets[copyset_id])
             alone = must_choose or is_late or lacks_a_vote or was_alone or bool(record.term)
             return await self._elect(record, found, alone)
         except UnreachableError as error:
             return str(error)
+
+    def _former_members(self, record: WriteOff) -> list[bytes]:
+        """A demoted replica that was given up for another may still have the most data (R28)."""
+        if record.lossless or not _may_be_stale(self._state.copysets[record.copyset_id]):
+            return []
+        heard = self._health.live()
+        return [
+            store
+            for store in self._state.chunkservers
+            if heard.state_of(store) is StoreState.UP and heard.report_of(store, record.copyset_id)
+        ]
 
     async def _elect(self, record: WriteOff, found: Mapping[bytes, Survivor], alone: bool) -> str:
         able = {store: each for store, each in found.items() if not each.why}
@@ -120,6 +133,11 @@ class ForcedElections:
         filled = {store: each for store, each in found.items() if each.has_content}
         if filled:
             chosen = leader or (record.keep if record.keep in filled else _best(filled))
+        elif torn := self._torn_replicas(record, found):
+            return (
+                "its last replica was being filled, and cannot lead. To begin again empty, remove "
+                f"the chunkserver {torn[0]} as lost, once its other replicas have moved"
+            )
         elif homes := self._empty_homes(record.copyset_id):
             chosen = homes[record.copyset_id % len(homes)]
         else:
@@ -130,6 +148,15 @@ class ForcedElections:
         others = tuple(sorted(found.keys() - {chosen}))
         await self._replicator.submit(KeepReplica(record.copyset_id, chosen, others, term))
         return _ELECTING
+
+    def _torn_replicas(self, record: WriteOff, found: Mapping[bytes, Survivor]) -> list[str]:
+        """The addresses of demoted replicas whose return was cut short. They have nearly all the
+        data, which a consent to lose the latest writes does not give up (R28).
+        """
+        if not _may_be_stale(self._state.copysets[record.copyset_id]):
+            return []
+        stores = self._state.chunkservers
+        return [stores[store].data_address for store, each in found.items() if each.last_index]
 
     def _empty_homes(self, copyset_id: int) -> list[bytes]:
         heard = self._health.live()
@@ -160,6 +187,11 @@ class ForcedElections:
             await self._gateway.join_copysets(address, chosen, [copyset_id], again=False)
         await self.order(copyset_id, chosen, WriteOffStep.LEAD_ALONE)
         return _ELECTING
+
+
+def _may_be_stale(copyset: Copyset) -> bool:
+    """Whether one of its replicas may have gone on without another (R28)."""
+    return copyset.alone_since_ms != 0 or copyset.doubted
 
 
 def _may_lose(

@@ -42,6 +42,17 @@ class Tie:
     other: bytes
 
 
+@dataclass(frozen=True, slots=True)
+class Confirmation:
+    """The members of a doubted copyset, as its leader has confirmed them (R28)."""
+
+    copyset_id: int
+    version: int  # of its table, before the leader was asked
+    voters: tuple[bytes, ...]  # sorted
+    learner: bytes = b""  # beside a sole voter
+    is_final: bool = False  # it had the same voters in an earlier term since the restore
+
+
 @since(LOG_0_7, "term", "may_vote")
 @dataclass(frozen=True, slots=True)
 class Move:

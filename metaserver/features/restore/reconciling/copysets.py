@@ -2,7 +2,8 @@
 
 Invariants: the table of a copyset that has a leader lists all its voters, and no other store that
 could get a replica; a copyset that the backup does not know never gets a genesis (R1). Learners are
-left out, so the leader removes them as strays and plans their moves again. Pure, any thread.
+left out, so the leader removes them as strays and plans their moves again. Only a demoted replica
+stays, and every copyset that may have broken a tie is doubted (R28). Pure, any thread.
 """
 
 from __future__ import annotations
@@ -13,13 +14,15 @@ from dataclasses import replace
 
 from curve_py.base.command_text import command_text
 from curve_py.base.types import copyset_text, uuid_text
+from metaserver.domain import ties
+from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.placement import count_domains
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.survey import Survey
 from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
 from metaserver.features.pools.records import Copyset, FailureDomain, Pool
-from metaserver.features.replicas.records import Move, MoveReason, MoveStep
+from metaserver.features.replicas.records import FORCED_TERMS, Move, MoveReason, MoveStep
 from metaserver.features.restore.records import Difference
 
 # The kinds of differences that mean that the survey is incomplete.
@@ -121,10 +124,12 @@ class CopysetReconciler:
         rows = filter(None, map(self._state.copysets.get, ids))
         is_changing = any(len(row.replicas) != pool.replica_count for row in rows)
         if (raised := self._raised_count(pool, ids)) > pool.replica_count:
-            pool, is_changing = replace(pool, replica_count=raised), True
+            settings = replace(pool.settings, min_replicas=0)  # as with any change of the count
+            pool, is_changing = replace(pool, replica_count=raised, settings=settings), True
             text = f"The replica count of pool '{pool.name}' was raised, to at least {raised}."
             yield Difference("replica_count_raised", pool.name, text)
         yield from self._reconcile_copysets(pool, ids, is_changing)
+        pool = replace(pool, has_doubts=any(self._state.copysets[i].doubted for i in ids))
         if known is None:
             pool = replace(pool, failure_domain=self._widest_domain(pool))
             text = f"A pool with {count} copysets was created. Its name is now '{pool.name}'."
@@ -149,7 +154,7 @@ class CopysetReconciler:
         """
         sizes: Counter[int] = Counter()
         for copyset_id in ids:
-            old, size = self._state.copysets.get(copyset_id), len(self._survey.voters(copyset_id))
+            old, size = self._state.copysets.get(copyset_id), self._size(copyset_id)
             if size > max(pool.replica_count, len(old.replicas) if old else 0):
                 sizes[size] += 1
         largest = max(sizes, default=0)
@@ -159,8 +164,12 @@ class CopysetReconciler:
             return 0
         return largest - 1 if sizes[largest - 1] > len(ids) // 2 else largest
 
+    def _size(self, copyset_id: int) -> int:
+        """How many replicas its leader shows, with a demoted one. 0 if it has no leader."""
+        return len(self._survey.voters(copyset_id)) + bool(self._survey.demoted(copyset_id))
+
     def _new_pool(self, pool_id: int, ids: range) -> Pool:
-        sizes = Counter(len(voters) for i in ids if (voters := self._survey.voters(i)))
+        sizes = Counter(filter(None, map(self._size, ids)))
         name = f"recovered-{pool_id}"
         while self._state.pool_of_name(name):
             name += "-1"
@@ -206,7 +215,7 @@ class CopysetReconciler:
     ) -> Iterator[Difference]:
         """While the replica count changes, each copyset keeps as many replicas as it has voters."""
         state, survey = self._state, self._survey
-        moved_count = 0
+        moved_count, may_break_ties = 0, self._may_break_ties(pool, ids)
         for copyset_id in ids:
             old = state.copysets.get(copyset_id)
             voters: Sequence[bytes] = survey.voters(copyset_id)
@@ -215,7 +224,22 @@ class CopysetReconciler:
                 holders = survey.holders.get(copyset_id, {}).values()
                 likely = max(sum(h.can_vote for h in holders), len(old.replicas) if old else 0)
                 as_seen = replace(pool, replica_count=len(voters) or likely or pool.replica_count)
-            voters = voters or self._likely_voters(as_seen, copyset_id, old)
+            doubted = may_break_ties and self._is_doubtful(pool, copyset_id, old)
+            demoted = survey.demoted(copyset_id) if doubted else b""
+            alone_since_ms = 0
+            if demoted:
+                alone_since_ms = (old.alone_since_ms if old else 0) or self._at_ms
+                self._note_store(demoted, ChunkserverLife.IN_SERVICE)
+                ties.await_return(state, copyset_id, demoted, alone_since_ms)
+                as_seen = replace(pool, replica_count=1)
+            elif doubted and not voters:
+                self._note_leaderless(replace(pool, replica_count=2), copyset_id)
+                voters = self._possible_members(copyset_id, old)
+                as_seen = replace(pool, replica_count=max(2, len(voters)))
+            elif doubted and pool.replica_count > 2:
+                as_seen = replace(pool, replica_count=2)
+            elif not voters:
+                voters = self._likely_voters(as_seen, copyset_id, old)
             replicas = self._replicas(as_seen, copyset_id, voters, old)
             leader = survey.leaders.get(copyset_id, b"")
             wanted = old.preferred_leader if old else b""
@@ -223,7 +247,14 @@ class CopysetReconciler:
             is_told = old is not None and old.preference_told and preferred == wanted
             pinned = old is not None and old.pinned and preferred == wanted
             state.copysets[copyset_id] = Copyset(
-                copyset_id, replicas, preferred, pool.version, is_told, pinned
+                copyset_id,
+                replicas,
+                preferred,
+                pool.version,
+                is_told,
+                pinned,
+                alone_since_ms,
+                doubted,
             )
             if old is not None and old.replicas != replicas:
                 moved_count += 1
@@ -239,20 +270,67 @@ class CopysetReconciler:
                 "Give them a majority (`curve copyset recover`), and then restore once more.",
             )
 
-    def _likely_voters(self, pool: Pool, copyset_id: int, old: Copyset | None) -> Sequence[bytes]:
-        """Guesses the voters of a copyset that has no leader."""
-        stores, holders = self._survey.stores, self._survey.holders.get(copyset_id, {})
-        before = old.replicas if old else ()
-        if 2 * len(stores.keys() & before & {*pool.unformed_for(copyset_id)}) >= pool.replica_count:
-            return before  # it waits for its genesis, so it has no data
-        voting = [store for store in holders if holders[store].can_vote]
-        if len(voting) >= min(pool.replica_count, (pool.replica_count + 1) // 2 + 1):
+    def _may_break_ties(self, pool: Pool, ids: range) -> bool:
+        """The backup may be older than the pool's setting, and than its count of two (R28)."""
+        if self._state.log_version < LOG_0_7:
+            return False
+        return pool.replica_count <= 2 or sum(map(self._looks_like_pair, ids)) > len(ids) // 2
+
+    def _looks_like_pair(self, copyset_id: int) -> bool:
+        """A forced reconfiguration leaves two replicas, too, but the term then shows a leap."""
+        holders = self._survey.holders.get(copyset_id, {})
+        if leader := self._survey.leaders.get(copyset_id):
+            return self._size(copyset_id) == 2 and holders[leader].term < FORCED_TERMS
+        old = self._state.copysets.get(copyset_id)
+        return old is not None and len(self._possible_members(copyset_id, old)) == 2
+
+    def _is_doubtful(self, pool: Pool, copyset_id: int, old: Copyset | None) -> bool:
+        """Even with a leader, because an order to break a tie may still be on its way."""
+        survey = self._survey
+        if size := self._size(copyset_id):
+            return size == 2 and (pool.replica_count > 1 or not survey.demoted(copyset_id))
+        if self._awaits_genesis(pool, copyset_id, old):
+            return False
+        if pool.replica_count > 1:
+            return pool.replica_count == 2 or self._looks_like_pair(copyset_id)
+        # The only voter of a copyset elects itself at once, unless it has got a second one since.
+        holders = survey.holders.get(copyset_id, {}).values()
+        stores = self._state.chunkservers.values()
+        is_complete = all(each.store_id in survey.stores or each.is_removed for each in stores)
+        return bool(holders) and not (is_complete and any(each.can_vote for each in holders))
+
+    def _possible_members(self, copyset_id: int, old: Copyset | None) -> list[bytes]:
+        """Of a copyset without a leader: who has a replica, and who had one and is missing."""
+        begun = self._old_moves.get(copyset_id)
+        before = [
+            *(old.replicas if old else ()),
+            *([begun.target] if begun and begun.listed else ()),
+        ]
+        missing = (store for store in before if store not in self._survey.stores)
+        return [*self._survey.holders.get(copyset_id, {}), *missing]
+
+    def _awaits_genesis(self, pool: Pool, copyset_id: int, old: Copyset | None) -> bool:
+        unformed = {*pool.unformed_for(copyset_id)}.intersection(old.replicas if old else ())
+        return 2 * len(self._survey.stores.keys() & unformed) >= pool.replica_count
+
+    def _note_leaderless(self, pool: Pool, copyset_id: int) -> None:
+        """Raises RefusedError if it is about to elect a leader."""
+        voting = sum(each.can_vote for each in self._survey.holders.get(copyset_id, {}).values())
+        if voting >= min(pool.replica_count, (pool.replica_count + 1) // 2 + 1):
             raise RefusedError(
                 Reason.CONFLICT,
                 f"Copyset {copyset_text(copyset_id)} has no leader, although its replicas run.",
                 "Check that the chunkservers reach each other, and run the command again.",
             )
         self.unread.add(copyset_id)
+
+    def _likely_voters(self, pool: Pool, copyset_id: int, old: Copyset | None) -> Sequence[bytes]:
+        """Guesses the voters of a copyset that has no leader."""
+        stores, holders = self._survey.stores, self._survey.holders.get(copyset_id, {})
+        before = old.replicas if old else ()
+        if self._awaits_genesis(pool, copyset_id, old):
+            return before  # it has no data
+        self._note_leaderless(pool, copyset_id)
         ranks = {s: (each.can_vote, each.term, each.last_index) for s, each in holders.items()}
         best = sorted(ranks, key=ranks.__getitem__, reverse=True)
         return [*best, *(store for store in before if store not in stores)][: pool.replica_count]

@@ -120,3 +120,33 @@ def test_only_finished_replicas_of_one_history_vouch_for_snapshots():
     for letters, expected in (vouching | dict.fromkeys(("r", "rrf", "rrs", "clw"), False)).items():
         evidence = evidence_of(letters)
         assert evidence.keeps_snapshots(evidence.tables.copysets[COPYSET]) == expected, letters
+
+
+def alone_evidence(letters, awaited=()):
+    """The first replica has gone on without the second (R28)."""
+    move = Move(1, COPYSET, b"", STORES[1], MoveReason.RETURN, "", 0, 0, MoveStep.FILL, listed=True)
+    evidence = evidence_of(letters, move, awaited)
+    copyset = Copyset(COPYSET, (STORES[0],), STORES[0], 1, alone_since_ms=1)
+    evidence.tables.copysets[COPYSET] = copyset
+    return evidence, copyset
+
+
+@pytest.mark.parametrize("stale", "wdfs")
+def test_a_demoted_replica_does_not_stand_in_for_the_survivor(stale):
+    evidence, copyset = alone_evidence("s" + stale)
+    assert evidence.verdict(copyset, {STORES[0]}) is Verdict.CONSENT
+    assert evidence.is_lost_with(copyset, STORES[0])
+    for survivor in "rd":
+        evidence, copyset = alone_evidence(survivor + stale)
+        assert list(evidence.stuck())
+        assert not evidence.can_go_on(copyset)
+        assert not evidence.may_be_whole(copyset)
+
+
+def test_the_survivor_needs_the_demoted_replica_only_for_sectors_that_it_cannot_read():
+    for letters in ("ls", "ws"):
+        for awaited, expected in (((), Verdict.FREE), (STORES[1:2], Verdict.CONSENT)):
+            evidence, copyset = alone_evidence(letters, awaited)
+            assert evidence.verdict(copyset, {STORES[1]}) is expected
+    evidence, copyset = alone_evidence("wr")
+    assert evidence.can_go_on_unasked(copyset)

@@ -1,0 +1,122 @@
+"""One of two replicas goes on alone, and then it is lost, or all metaservers are (R28)."""
+
+import pytest
+import zstandard
+from harness.cluster import RunningCluster
+from harness.two_replicas import wait_until_whole
+from harness.wait import eventually
+
+from curve_py.errors import CurveError, FencedError
+from curve_py.proto import transfer_pb2
+from metaserver.domain.state_file import restore
+
+A, B = "chunkserver-1", "chunkserver-2"
+BLOCK = 64 << 10
+OLD, NEW = b"o" * 16 * BLOCK, b"n" * 16 * BLOCK
+
+
+@pytest.fixture
+def site(tmp_path):
+    """Only A has the volume's new content. The backup of the metadata is older than the setting."""
+    running = RunningCluster(tmp_path / "cluster", "256MiB", copysets=4)
+    try:
+        running.start(3, 2)
+        with running.connect() as admin:
+            admin.volumes().create("db", len(OLD), stripe_unit_bytes=BLOCK, stripe_count=16)
+            write(admin, OLD)
+            eventually(lambda: "guards" in admin.status().features_enabled)
+            running.curve("metadata", "backup", "--to", str(tmp_path / "backups"))
+            admin.update_pool("default", min_replicas=1, accept_risk=True)
+            running.caught_up()
+            running.crash(B)
+            write(admin, NEW)
+        yield running
+    finally:
+        running.remove()
+
+
+def write(admin, content):
+    with admin.volumes().open("db") as volume:
+        volume.write(0, content)
+
+
+def read(admin):
+    with admin.volumes().open("db") as volume:
+        return volume.read(0, len(OLD))
+
+
+def await_state(site, admin, name, state):
+    eventually(lambda: site.chunkserver(admin, name).state == state, retry_on=CurveError)
+    return site.chunkserver(admin, name).store_id
+
+
+def await_findings(admin, code):
+    eventually(lambda: code in [each.code for each in admin.health().findings], code)
+
+
+def test_the_stale_replica_leads_only_with_consent(site):
+    with site.connect() as admin, admin.volumes().open("db") as attached:
+        site.crash(A)
+        site.launch(B)
+        await_state(site, admin, B, "up")
+        lost = await_state(site, admin, A, "down")
+        await_findings(admin, "copysets_without_leader")
+        assert "--accept-loss" in site.run("chunkserver", "remove", lost, "--lost").stderr
+        site.curve("chunkserver", "remove", lost, "--lost", "--accept-loss")
+        await_findings(admin, "copysets_lost")
+        refused = site.run("copyset", "recover", json=False)
+        assert refused.returncode != 0
+        assert "--accept-loss" in refused.stdout + refused.stderr
+        await_findings(admin, "copysets_without_leader")
+
+        site.curve("copyset", "recover", "--accept-loss")
+        with pytest.raises(FencedError):
+            attached.write(0, NEW)
+        assert read(admin) == OLD
+        assert admin.volumes().get("db").lost_at_ms
+
+        site.describe(chunkservers=3)
+        site.launch("chunkserver-3")
+        eventually(lambda: all(len(each.replicas) == 2 for each in admin.copysets()))
+        wait_until_whole(admin)
+        site.crash(B)
+        assert read(admin) == OLD
+
+
+def test_the_survivor_goes_on_without_consent_when_the_stale_replica_is_removed(site):
+    with site.connect() as admin:
+        site.curve("chunkserver", "remove", await_state(site, admin, B, "down"), "--lost")
+        assert read(admin) == NEW
+        assert not admin.volumes().get("db").lost_at_ms
+
+
+def test_a_restore_without_the_survivor_waits_for_it(site, tmp_path):
+    site.crash(A)
+    site.lose_metaservers()
+    # The command starts all servers that can start.
+    data = site.local.directory.data_dir(A)
+    data.rename(tmp_path / "away")
+    data.touch()
+    options = "--from", str(tmp_path / "backups"), "--allow-missing"
+    report = site.curve("metadata", "restore", *options)
+    assert "copysets_without_leader" in [each["kind"] for each in report["differences"]]
+    with site.connect() as admin:
+        admin.update_pool("default", min_replicas=1, accept_risk=True)
+        await_state(site, admin, B, "up")
+        survivor = await_state(site, admin, A, "down")
+        await_findings(admin, "copysets_without_leader")
+        assert "--accept-loss" in site.run("chunkserver", "remove", survivor, "--lost").stderr
+
+        data.unlink()
+        (tmp_path / "away").rename(data)
+        site.launch(A)
+        assert read(admin) == NEW
+        eventually(lambda: not has_doubts(admin), "the end of the doubts")
+        site.crash(A)
+        assert read(admin) == NEW
+
+
+def has_doubts(admin):
+    piece = admin.client.call("ReadMetadata", transfer_pb2.ReadMetadataRequest())
+    state = restore([zstandard.ZstdDecompressor().decompressobj().decompress(piece.data)])
+    return any(pool.has_doubts for pool in state.pools.values())
