@@ -16,6 +16,7 @@ import contextlib
 import logging
 import secrets
 import sys
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field, replace
 
@@ -75,6 +76,7 @@ _POLL_SECONDS_MAX = 5.0  # of a chunkserver that does not answer
 _AWAITING_SECONDS = 1.0  # between two looks at a demoted replica that is away
 _LAG_ENTRIES_MAX = 4096  # of a learner that counts as keeping up
 _RETURNING = (MoveStep.DEMOTE, MoveStep.FILL)
+_RETURN_STEPS_AT_ONCE = 16  # for each returning store
 _PREFERENCES_AT_ONCE = 8
 _REMOVALS_AT_ONCE = 16
 
@@ -132,6 +134,9 @@ class Recovery:
         # Copysets where another was chosen to go: unconfirmed, that may hold all the same.
         self._reconsidered: set[int] = set()
         self._config_indexes: dict[int, int] = {}  # by copyset, as its leader has last confirmed it
+        self._return_turns: defaultdict[bytes, asyncio.Semaphore] = defaultdict(
+            lambda: asyncio.Semaphore(_RETURN_STEPS_AT_ONCE)
+        )
         self.journal = Journal()
         self.ties = TieBreaks(replicator, gateway, health)
         self._doubts = Doubts(replicator, gateway, health)
@@ -235,7 +240,7 @@ class Recovery:
                     await asyncio.sleep(_AWAITING_SECONDS)
                     continue
                 try:
-                    done = await self._step(move)
+                    done = await self._step_in_turn(move)
                     pause = _POLL_SECONDS
                 except UnreachableError as error:
                     done = False
@@ -252,6 +257,13 @@ class Recovery:
         self._hand_overs.pop(copyset_id, None)
         self._reconsidered.discard(copyset_id)
         return True
+
+    async def _step_in_turn(self, move: Move) -> bool:
+        """The scheduler limits other moves, but all replicas of a store return at once (R28)."""
+        if move.reason is not MoveReason.RETURN:
+            return await self._step(move)
+        async with self._return_turns[move.target]:
+            return self._state.moves.get(move.copyset_id) != move or await self._step(move)
 
     def _awaited_by(self, move: Move) -> str:
         """Why a demoted replica cannot return yet. A host has too many to ask the stores (R28)."""

@@ -61,7 +61,7 @@ def findings(client):
     return {each["code"]: each for each in answer["findings"]}
 
 
-def wait_for(client, code):
+def finding(client, code):
     return eventually(
         lambda: findings(client), holds=lambda found: code in found, seconds=180, pause_seconds=2
     )[code]
@@ -158,7 +158,7 @@ def test_postgresql_and_fio_go_on_through_each_failure(layout, tmp_path):
         try:
             work.goes_on()
             if leaves_one_copy:
-                assert "raw" in json.dumps(wait_for(client, "one_copy"))
+                assert "raw" in json.dumps(finding(client, "one_copy"))
             else:
                 assert "one_copy" not in findings(client)
         finally:
@@ -204,7 +204,7 @@ def test_a_stale_replica_waits_for_consent(layout):
         kill(a)
         boot(b)
         reader = client.spawn(disk_io("read 0 4k", device))
-        remedy = wait_for(client, "only_copy_down")["remedy"]
+        remedy = finding(client, "only_copy_down")["remedy"]
         remove, recover = re.findall(r"curve (?:chunkserver|copyset) .*?--accept-loss", remedy)
         try:
             assert "--accept-loss" in client.run(remove.replace("--accept-loss", ""), code=1)
