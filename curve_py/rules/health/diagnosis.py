@@ -11,6 +11,7 @@ from curve_py.rules.health.checkpoints import checkpoint_findings
 from curve_py.rules.health.clocks import judge_clocks
 from curve_py.rules.health.copysets import copyset_findings
 from curve_py.rules.health.devices import device_findings
+from curve_py.rules.health.failover import failover_findings
 from curve_py.rules.health.features import feature_findings
 from curve_py.rules.health.findings import Draft, HealthReport, finding
 from curve_py.rules.health.gateways import gateway_findings
@@ -77,6 +78,7 @@ def _findings(survey: Survey) -> Iterator[Draft]:
     yield from checkpoint_findings(survey)
     yield from copyset_findings(survey)
     yield from device_findings(survey.status)
+    yield from failover_findings(survey)
     yield from feature_findings(survey)
     yield from limit_findings(survey.status.near_limits)
     yield from loss_findings(survey)

@@ -132,6 +132,10 @@ CODES: dict[str, tuple[Severity, str]] = {
     ),
     "metaserver_changing": (_WARN, "A metaserver is joining, catching up or leaving."),
     "metaservers_at_risk": (_WARN, "The loss of one host would end the metaservers' quorum."),
+    "pool_cannot_fail_over": (
+        _WARN,
+        "A host or zone with one of two replicas has at least half of the metaservers.",
+    ),
     "metaserver_disk_fault": (_WARN, "A metaserver's disk hangs, fails or has vanished."),
     "chunkserver_disk_fault": (_WARN, "A chunkserver's disk hangs, fails or has vanished."),
     "chunkserver_failed": (_WARN, "A store has taken itself out of service."),

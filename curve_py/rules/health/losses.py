@@ -9,6 +9,7 @@ from curve_py.base.command_text import command_text
 from curve_py.base.types import uuid_text
 from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.data_loss import one_copy_since
 from curve_py.rules.health.findings import ABSENT, REVERT_NOTICE_HOURS, Draft, finding
 from curve_py.rules.health.remedies import (
     Action,
@@ -81,9 +82,21 @@ def _lost_copysets(pool: pb.Pool, lost: pb.LossSummary.LostCopysets, survey: Sur
         "copysets_lost",
         pool.name,
         f"{copysets_of(lost.copyset_count, pool)} cannot go on, because too many of their replicas "
-        "are removed or incomplete. `curve copyset recover` names the volumes in danger.",
+        f"are removed or incomplete. {_writes_in_danger(pool, lost, survey)}"
+        "`curve copyset recover` names the volumes in danger.",
         if_lost(map(uuid_text, lost.store_ids), *new_store, recovery, disks="those replicas are"),
     )
+
+
+def _writes_in_danger(pool: pb.Pool, lost: pb.LossSummary.LostCopysets, survey: Survey) -> str:
+    """A sentence if a lost replica had gone on alone (R28)."""
+    survivors = (
+        s for each in survey.status.one_copies if each.pool_id == pool.id for s in each.survivors
+    )
+    times = [each.since_ms for each in survivors if each.store_id in lost.store_ids]
+    if not times:
+        return ""
+    return f"The remaining replicas lack the writes {one_copy_since(min(times), survey.now_ms)}. "
 
 
 def _without_leader(pool: pb.Pool, count: int, survey: Survey) -> Draft:

@@ -14,12 +14,14 @@ from metaserver.domain.health_view import StoreState
 from metaserver.domain.placement import closed_domains, crowding, domain_of
 from metaserver.domain.state import MetaState
 from metaserver.features.replicas.assess import is_stalled
-from metaserver.features.replicas.records import Move, MoveStep
+from metaserver.features.replicas.records import Move, MoveReason, MoveStep
 from metaserver.service.health import Health
 
 
 def may_vote(move: Move, state: MetaState) -> bool:
     """Whether the failure domain allows the move's target, where the stores are now."""
+    if move.reason is MoveReason.RETURN:  # a second copy in one domain is better than none (R28)
+        return True
     pool, stores = state.pools[move.copyset_id >> 32], state.chunkservers
     replicas = [stores[each] for each in state.copysets[move.copyset_id].replicas]
     closed = closed_domains(pool, replicas, move.source)

@@ -58,7 +58,8 @@ class TieBreaks:
         if not new:
             return
         for other in {each.other for each in new if not _is_returning(state, each.copyset_id)}:
-            self._note_outage(other)
+            if not state.chunkservers[other].maintenance_until_ms:  # else its stop was planned
+                self._note_outage(other)
         await self._replicator.submit(BreakTies(asker, new, clock.now_ms()))
 
     def _note_outage(self, store_id: bytes) -> None:

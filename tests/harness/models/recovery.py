@@ -39,6 +39,7 @@ from metaserver.features.replicas.assess import FINAL
 from metaserver.features.replicas.duties import Recovery, RecoverySettings
 from metaserver.features.replicas.journal import Journal
 from metaserver.features.replicas.lost_layers import LostLayers
+from metaserver.features.replicas.records import Tie
 from metaserver.features.replicas.scheduler.decisions import Limits
 from metaserver.features.replicas.write_offs import WriteOffs
 from metaserver.service.health import Health, ReportOrder
@@ -189,11 +190,29 @@ class World:
             return ChangeOutcome(False, group.leader or None)
         if group.blocked_since is not None:
             return ChangeOutcome(False, store, "its log is blocked")
+        if config_index not in (0, group.index):
+            return ChangeOutcome(False, store, "its configuration has changed")
         before = {*group.voters}
         busy = self._changed(copyset, group, *change, voters_min)
         self._check_domains(copyset, before, group.voters)
         await self._back()
-        return ChangeOutcome(not busy, store, busy, tuple(group.voters), tuple(group.learners))
+        members = tuple(group.voters), tuple(group.learners)
+        return ChangeOutcome(not busy, store, busy, *members, group.index)
+
+    async def obey_ties(self, address: str, store: bytes, orders: list[Tie]) -> list[int]:
+        await self._reach(store)
+        for order in orders:
+            group = self.groups[order.copyset_id]
+            if group.term == order.term and group.voters == {store, order.other}:
+                group.voters, group.learners, group.filled = {store}, {order.other}, set()
+                group.leader = store
+                group.term += 1
+                group.changed()
+        await self._back()
+        later = [
+            each.copyset_id for each in orders if self.groups[each.copyset_id].term > each.term
+        ]
+        return list(self._led(store, later))
 
     def _most_together(self, voters: set[bytes]) -> int:
         return max(Counter(filter(None, map(self.domain, voters))).values(), default=0)
@@ -462,7 +481,7 @@ class World:
         for copyset in sorted(self.replicas[store]):
             group = self.groups[copyset]
             replica = report.replicas.add(copyset_id=copyset, term=group.term, used_bytes=GIB)
-            replica.damaged = store in group.damaged
+            replica.damaged, replica.applied_index = store in group.damaged, 1
             replica.role = pb.REPLICA_ROLE_FOLLOWER
             replica.leader_store_id = b"" if store in self.apart else group.leader
             if store in group.learners and store not in group.filled:

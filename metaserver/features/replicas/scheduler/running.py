@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 from curve_py.parsing.sizes import format_size
+from metaserver.domain import ties
 from metaserver.domain.health_view import StoreState
 from metaserver.features.chunkservers.records import ChunkserverLife
 from metaserver.features.replicas.commands import CancelMove
@@ -11,9 +14,10 @@ from metaserver.features.replicas.scheduler.draft import Draft
 
 
 def review_moves(draft: Draft) -> None:
+    owed_bytes = _owed_bytes(draft)
     for move in draft.tables.moves.values():
         early = move.step in (MoveStep.JOIN, MoveStep.FILL)
-        may_end = early and not _is_only_hope(draft, move)
+        may_end = early and not _is_only_hope(draft, move, owed_bytes[move.copyset_id >> 32])
         why = _why_cancel(draft, move) if may_end else ""
         stalled = _why_stalled(draft, move) if may_end and not why else ""
         if stalled or move.stalled:
@@ -23,6 +27,8 @@ def review_moves(draft: Draft) -> None:
                 CancelMove(move.copyset_id, move.move_id, why or stalled, stalled=bool(stalled))
             )
             draft.board.moving.add(move.copyset_id)
+            if move.reason is MoveReason.RETURN:
+                owed_bytes[move.copyset_id >> 32] += draft.board.size_of(move.copyset_id)
             continue
         leaving = None if early else draft.board.stores.get(move.leaving)
         if leaving and (kept := draft.why_kept(move.copyset_id, leaving)):
@@ -37,7 +43,20 @@ def review_moves(draft: Draft) -> None:
         draft.urgent |= move.reason in (MoveReason.REPLACE, MoveReason.DRAIN)
 
 
-def _is_only_hope(draft: Draft, move: Move) -> bool:
+def _owed_bytes(draft: Draft) -> Counter[int]:
+    """By pool: the space that the successors of given-up demoted replicas still need."""
+    owed: Counter[int] = Counter()
+    if any(move.reason is MoveReason.RETURN for move in draft.tables.moves.values()):
+        for copyset in ties.with_one_copy(draft.tables):
+            move = draft.tables.moves.get(copyset.copyset_id)
+            if move is None or move.cancelled:
+                owed[copyset.copyset_id >> 32] += draft.board.size_of(copyset.copyset_id)
+            elif move.reason is not MoveReason.RETURN:
+                owed[copyset.copyset_id >> 32] += draft.board.left_bytes(move)
+    return owed
+
+
+def _is_only_hope(draft: Draft, move: Move, owed_bytes: int) -> bool:
     """A demoted replica is the only other copy, so it is given up only for another store (R28)."""
     if move.reason is not MoveReason.RETURN:
         return False
@@ -53,7 +72,9 @@ def _is_only_hope(draft: Draft, move: Move) -> bool:
     if not (target.view.state.is_lost or (is_up and not is_excused and _why_stalled(draft, move))):
         return True
     others = board.candidates(move.copyset_id, b"", draft.limits.full_percent)
-    return all(each is target for each in others)
+    others = [each for each in others if each is not target]
+    needed_bytes = board.size_of(move.copyset_id) + owed_bytes // max(1, len(others))
+    return not any(each.can_take(needed_bytes, draft.limits.full_percent) for each in others)
 
 
 def _why_cancel(draft: Draft, move: Move) -> str:

@@ -236,7 +236,7 @@ def _was_killed_often(truth: Truth, finding: Finding) -> bool:
     return truth.servers[finding.subject].start_count >= LOOP_CRASHES
 
 
-@claim("metaservers_at_risk")
+@claim("metaservers_at_risk", "pool_cannot_fail_over")
 def _are_two(truth: Truth, finding: Finding) -> bool:
     return len(truth.servers.members(METASERVER)) == 2
 

@@ -279,6 +279,15 @@ def test_a_return_is_given_up_only_for_another_store_and_while_the_survivor_lead
     assert is_cancelled(model)
 
 
+def test_no_more_returns_are_given_up_than_the_other_store_can_take():
+    model = demoted(copysets=16)
+    model.lose(B)
+    model.add(capacity=5 * model.sizes[FIRST])
+    for _ in range(3):
+        model.apply(model.plan())
+    assert 0 < sum(bool(each.cancelled) for each in model.state.moves.values()) < 5
+
+
 def test_a_removed_store_is_replaced_before_the_survivor_is_drained():
     model = demoted()
     model.run(RemoveChunkserver(b"r" * 16, B, lost=True))

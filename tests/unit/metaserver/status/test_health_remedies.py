@@ -188,7 +188,13 @@ def troubled_keyring(expires_at_ms, *, managed):
     two = {
         "members": [{"grpc_address": f"{host}:1", "state": "MEMBER_STATE_VOTER"} for host in "ab"]
     }
-    status = pb.ClusterStatus(chunkservers=[{"store_id": IDS[0]}], leader=two)
+    stores = [
+        {"store_id": i, "server": h, "data_address": f"{h}:2"}
+        for i, h in zip(IDS, "ab", strict=False)
+    ]
+    status = pb.ClusterStatus(chunkservers=stores, leader=two)
+    if expires_at_ms == 1:
+        status.pools.add(name="p", store_ids=IDS, settings={"min_replicas": 1})
     return Survey(status, security=security)
 
 

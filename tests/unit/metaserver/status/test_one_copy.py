@@ -1,6 +1,7 @@
 """What users learn while one of two replicas has gone on alone (R28)."""
 
 import pytest
+from harness.models.bystanders import request_class
 from harness.models.metaserver_cluster import CLUSTER
 from harness.wait import eventually_async
 
@@ -11,6 +12,7 @@ from curve_py.proto import health_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.replicas import task_list
 from curve_py.rules.health.messages import health_report
+from metaserver.entrypoints.bootstrap import KeyCalls
 
 
 @pytest.fixture
@@ -91,3 +93,29 @@ async def test_with_only_the_stale_replica_health_names_both_ways_out(alone):
         s.argv for f in found.values() for r in f.remedies for s in r.steps if "--lost" in s.argv
     ]
     assert {each[-2:] for each in commands} == {("--accept-loss", subject[:8])}
+
+
+async def test_after_the_survivors_removal_health_still_says_which_writes_are_lost(alone):
+    survivor, stale = alone.stores
+    await alone.stop(survivor)
+    alone.start_chunkserver(stale)
+    await eventually_async(lambda: findings(alone), holds=lambda f: "only_copy_down" in f)
+    removal = pb.RemoveChunkserverRequest(store_id=survivor.store_id, lost=True, accept_loss=True)
+    await alone.call("RemoveChunkserver", removal)
+    found = await eventually_async(lambda: findings(alone), holds=lambda f: "copysets_lost" in f)
+    assert "lack the writes since 20" in found["copysets_lost"].message
+
+
+async def test_the_stores_learn_which_pools_break_ties(alone):
+    await eventually_async(lambda: alone.stores[0].tie_pools == [1])
+
+
+async def test_a_project_sees_only_its_own_volumes(alone, monkeypatch):
+    monkeypatch.setattr(KeyCalls, "_uses_keys", lambda _: True)  # this network has no TLS
+    await alone.call("PutProject", request_class("PutProject")(name="shop", create=True))
+    await alone.create("shop.db")
+    key = request_class("CreateKey")(name="k", role="viewer", project="shop", public_key=b"k" * 32)
+    await alone.call("CreateKey", key)
+    request = pb.GetClusterStatusRequest(header={"for_key": key.name})
+    (found,) = (await alone.call("GetClusterStatus", request)).one_copies
+    assert (list(found.volume_names), found.has_more_volumes) == (["shop.db"], False)
