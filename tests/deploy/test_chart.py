@@ -361,6 +361,7 @@ def test_two_sites_need_a_third_node_only_for_a_metaserver():
     assert wanted <= set(first["args"]) & set(more["args"])
     assert "Give replicas 2" in template({"pool": {"minReplicas": 1}}).stderr
     assert "three metaservers" in template({"pool": pool, "metaserver": {"replicas": 1}}).stderr
+    assert "a node for each" in template({"pool": pool, "allowSharedNodes": True}).stderr
 
 
 def test_every_priority_class_can_be_set():

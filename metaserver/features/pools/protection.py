@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
+from curve_py.base.chart import by_place
 from curve_py.base.types import POOL_REPLICAS_MAX
 from curve_py.base.version import release_of
 from curve_py.errors import ConflictError, InvalidError, NoSpaceError
@@ -60,7 +61,10 @@ def check_tie_breakers(name: str, metaservers: Sequence[Member]) -> None:
         raise ConflictError(
             f"Pool '{name}' needs {tie_breakers.NEED} to go on with one replica, and the cluster "
             f"has {lack}.",
-            "Run `curve join --metaserver` on another host, which needs no disk.",
+            by_place(
+                "Run `curve join --metaserver` on another host, which needs no disk.",
+                "Raise the chart's value metaserver.replicas to 3.",
+            ),
         )
 
 

@@ -7,6 +7,7 @@
 {{- range $pools }}
 {{- if and (eq (int .minReplicas) 1) (eq (int .replicas) 2) }}
 {{- if lt (int $.Values.metaserver.replicas) 3 }}{{ fail (printf "The pool %q has minReplicas 1, which needs three metaservers. Raise metaserver.replicas." .name) }}{{ end }}
+{{- if include "curve.sharedNodes" $ }}{{ fail (printf "The pool %q has minReplicas 1, which needs a node for each metaserver, but this release lets them share a node. Add a node, which needs no disk for volumes, and set allowSharedNodes to false." .name) }}{{ end }}
 {{- else if not (has (int .minReplicas) (list 0 (int (add1 (div .replicas 2))))) }}
 {{- fail (printf "The pool %q has replicas %v and minReplicas %v. Give replicas 2 with minReplicas 1, or minReplicas 0." .name .replicas .minReplicas) }}
 {{- end }}
