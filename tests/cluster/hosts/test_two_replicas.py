@@ -9,6 +9,7 @@ import contextlib
 import itertools
 import json
 import re
+import shutil
 import subprocess
 import threading
 import time
@@ -24,6 +25,7 @@ from harness.wait import eventually
 pytestmark = [pytest.mark.long, pytest.mark.timeout(2400)]
 
 GUIDE = ROOT / "docs/guides/two-replicas.md"
+ADMIN = "CURVE_SECRET_FILE=/tmp/admin.key"
 UNITS = "curve-metaserver curve-chunkserver@1 curve-agent"
 FILTER = (
     "table inet faults { set cut { type ipv4_addr; }; "
@@ -41,6 +43,8 @@ def set_up(client, a, b, third):
     client.run("mknod /dev/fuse c 10 229 && mknod /dev/loop-control c 10 237")
     client.run("mount --make-rshared /")  # as systemd does outside containers
     client.run(f"echo {token} | curve join - --no-metaserver")
+    a.run("curve key create tests --role admin --output /tmp/admin.key")
+    shutil.copy(a.root / "tmp/admin.key", client.root / "tmp")
     for host in (a, b, third):
         host.run(f"nft '{FILTER}'")
 
@@ -49,7 +53,9 @@ def set_up(client, a, b, third):
 def attached(client, name, new_size=""):
     """The loop device has the same name outside the host."""
     if new_size:
-        client.run(f"curve volume create {name} {new_size} --stripe-unit 1MiB --stripe-count 16")
+        stripes = "--stripe-unit 1MiB --stripe-count 16"
+        client.run(f"{ADMIN} curve volume create {name} {new_size} {stripes}")
+    client.run(f"{ADMIN} curve volume publish {name} --node host1")
     try:
         yield re.search(r"/dev/loop\d+", client.run(f"curve volume attach {name}"))[0]
     finally:
@@ -57,7 +63,7 @@ def attached(client, name, new_size=""):
 
 
 def findings(client):
-    answer = json.loads(client.spawn("curve health --json").communicate()[0])
+    answer = json.loads(client.spawn(f"{ADMIN} curve health --json").communicate()[0])
     return {each["code"]: each for each in answer["findings"]}
 
 
@@ -77,7 +83,9 @@ def kill(host):
 
 def boot(host):
     host.run("ip link set eth0 up && ip route replace default dev eth0")
-    host.run(f"systemctl start $(for unit in {UNITS}; do systemctl -q is-enabled $unit && echo $unit; done)")
+    host.run(
+        f"systemctl start $(for unit in {UNITS}; do systemctl -q is-enabled $unit && echo $unit; done)"
+    )
 
 
 def cut(host, *others):
@@ -98,7 +106,9 @@ class Work:
         self.ended, self.passes = threading.Event(), 0
 
     def verify(self):
-        job = "--name=pass --direct=1 --rw=randwrite --bs=4k --size=4M --ioengine=libaio --iodepth=8"
+        job = (
+            "--name=pass --direct=1 --rw=randwrite --bs=4k --size=4M --ioengine=libaio --iodepth=8"
+        )
         while not self.ended.wait(0.2):
             pattern = f"--verify=pattern --verify_pattern='0x{self.passes + 1:08x}%o'"
             shell(f"{fio()} {job} {pattern} --verify_state_save=0 --filename={self._device}")
@@ -139,7 +149,7 @@ def working(client, tmp_path):
         database.run("pg_checksums", "--check")
         assert "PANIC" not in database.log.read_text()
         for name in ("db", "raw"):
-            client.run(f"curve volume check {name}")
+            client.run(f"{ADMIN} curve volume check {name}")
 
 
 @pytest.fixture
@@ -180,11 +190,13 @@ def test_postgresql_and_fio_go_on_through_each_failure(layout, tmp_path):
     with working(client, tmp_path) as work:
         for host in (a, b, third):
             host.run(REPLACE_LIBRARY)
-        assert len(client.curve("upgrade --timeout 10m")["restarted"]) >= 5
+        assert len(third.curve("upgrade --timeout 10m")["restarted"]) >= 5
         wait_until_whole(client)
         work.goes_on()
         for host in (a, b, third):
-            survive(lambda h=host: kill(h), lambda h=host: boot(h), leaves_one_copy=host is not third)
+            survive(
+                lambda h=host: kill(h), lambda h=host: boot(h), leaves_one_copy=host is not third
+            )
         for pair in itertools.combinations((a, b, third), 2):
             survive(lambda pair=pair: cut(*pair), restore_links, leaves_one_copy=third not in pair)
         survive(lambda: cut(a, b, third), restore_links, leaves_one_copy=True)
@@ -205,7 +217,12 @@ def test_a_stale_replica_waits_for_consent(layout):
         boot(b)
         reader = client.spawn(disk_io("read 0 4k", device))
         remedy = finding(client, "only_copy_down")["remedy"]
-        remove, recover = re.findall(r"curve (?:chunkserver|copyset) .*?--accept-loss", remedy)
+        remove, recover = (
+            f"{ADMIN} {each}"
+            for each in re.findall(
+                r"`(curve (?:chunkserver|copyset) [^`]*--accept-loss[^`]*)`", remedy
+            )
+        )
         try:
             assert "--accept-loss" in client.run(remove.replace("--accept-loss", ""), code=1)
             with pytest.raises(subprocess.TimeoutExpired):
