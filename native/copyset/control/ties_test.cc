@@ -3,12 +3,18 @@
 #include <map>
 
 #include "native/copyset/testing/layered_spine.h"
+#include "native/raft/config.h"
+#include "native/wal/format.h"
 
 namespace curve::copyset {
 namespace {
 
 struct TwoVoters : LayeredSpine {
-  TwoVoters() { count = replicas = 2; }
+  TwoVoters() {
+    count = replicas = 2;
+    options.checkpoint_interval_ns = options.checkpoint_idle_ns = 600 * kSecond;
+    options.raft.awaits_tie_pools = true;
+  }
   void SetUp() override {
     LayeredSpine::SetUp();
     start();
@@ -44,6 +50,25 @@ struct TwoVoters : LayeredSpine {
     for (int tries = 0; tries < 200; ++tries, wait(100 * kMillisecond))
       if (leader_of(copyset()) >= 0 && order(leader_of(copyset()), wanted).applied) return;
     FAIL() << "the replica does not return";
+  }
+  sim::VirtualFile& log_of(int i) {
+    return *disk_of(i).find(directory / std::to_string(i) / "wal");
+  }
+  // The pages of the WAL at which appends begin.
+  std::vector<uint64_t> appends_of(int i) {
+    std::vector<uint64_t> pages;
+    for (uint64_t page = 0; page < log_of(i).page_count(); ++page) {
+      const std::byte* content = log_of(i).page(page);
+      if (content && std::memcmp(content, &wal::kAppendMagic, sizeof wal::kAppendMagic) == 0)
+        pages.push_back(page);
+    }
+    return pages;
+  }
+  void restart_with_damage(int i, uint64_t log_page) {
+    kill_server(i);
+    log_of(i).make_page(log_page)[100] ^= std::byte{4};
+    restart_server(i);
+    ASSERT_TRUE(raft_of(i).damaged());
   }
 
   StoreId ids[2];
@@ -124,6 +149,82 @@ TEST_F(TwoVoters, BecomeFewerOnlyByAnOrderForTheirConfiguration) {
   EXPECT_FALSE(order(at, removal).applied);
   removal.config_index = raft_of(at).config_index();
   EXPECT_TRUE(order(at, removal).applied);
+}
+
+TEST_F(TwoVoters, DoNotAskWhileTheyAreDamaged) {
+  for (int i = 0; i < 20; ++i) write(i * kSectorBytes, kSectorBytes);
+  kill_server(1);
+  restart_with_damage(0, appends_of(0).end()[-10]);
+  asked[0].clear();
+  wait(5 * kSecond);
+  EXPECT_TRUE(asked[0].empty());
+}
+
+TEST_F(TwoVoters, LetTheWholeOneGoOnWhenTheOtherIsDamaged) {
+  for (int i = 0; i < 20; ++i) write(i * kSectorBytes, kSectorBytes);
+  kill_server(1);
+  restart_with_damage(0, appends_of(0).end()[-10]);
+  restart_server(1);
+  let_go_on(1);
+  promote(0);
+  EXPECT_FALSE(raft_of(0).damaged());
+  expect_content();
+}
+
+TEST_F(TwoVoters, ElectNoStaleReplicaWhenTheSurvivorLosesItsDemotion) {
+  kill_server(1);
+  wait(kSecond);
+  const size_t before = appends_of(0).size();
+  let_go_on(0);
+  for (int i = 0; i < 20; ++i) write(i * kSectorBytes, kSectorBytes);
+  restart_with_damage(0, appends_of(0).at(before));
+  ASSERT_EQ(raft::voters_in(raft_of(0).config()), 2u);
+  restart_server(1);
+  wait(10 * kSecond);
+  EXPECT_EQ(leader_of(copyset()), -1);
+}
+
+// The other voter may lead in a later term, and commit entries that this one then lacks.
+TEST_F(TwoVoters, LoseThePermissionWhenTheTermRisesOtherwise) {
+  const int first = leader_of(copyset()), second = 1 - first;
+  raft::Group& raft = raft_of(second);
+  const Tie late{copyset(), raft.term(), ids[first]};
+  has_passed(second, late);
+  raft::Message refusal;
+  refusal.type = raft::MessageType::kVoteReply;
+  refusal.peer = ids[first];
+  refusal.term = raft.term() + 5;
+  refusal.reject = true;
+  raft.step(refusal, loops[second]->now_ns());
+  kill_server(first);
+  wait(5 * kSecond);
+  EXPECT_EQ(leader_of(copyset()), -1);
+}
+
+struct TwoVotersOfUnequalSize : TwoVoters {
+  TwoVotersOfUnequalSize() {
+    data_bytes[1] = 16 * kMiB;
+    reserve_percent = 0;
+    client_options.space_wait_ns = 5 * kSecond;
+  }
+};
+
+TEST_F(TwoVotersOfUnequalSize, AskForNothingWhenOneIsFull) {
+  ASSERT_TRUE(order(leader_of(copyset()), {copyset(), MemberChange::kPrefer, ids[0]}).applied);
+  (void)servers[1]->transfer(copyset(), ids[0]);
+  run_until([] {}, [&] { return leader_of(copyset()) == 0; });
+  // The leader has a write in its log that the other store cannot take after its return.
+  kill_server(1);
+  Io blocked;
+  submit(blocked, client::IoType::kWrite, 4 * kMiB, filler(kSectorBytes));
+  wait(2 * kSecond);
+  options.headroom_percent = 100;
+  restart_server(1);
+  wait(kSecond);
+  asked[0].clear();
+  run_until([] {}, [&] { return blocked.ended; });
+  EXPECT_EQ(blocked.code, Code::kNoSpace);
+  EXPECT_TRUE(asked[0].empty() && asked[1].empty());
 }
 
 }  // namespace
