@@ -14,7 +14,7 @@ curve_executable(curve_sim
           replica_checker.cc hash_store.cc replica_simulation.cc store_checker.cc store_node.cc fencing_checker.cc
           workload.cc director.cc membership.cc convergence.cc outages.cc content_checker.cc spine_simulation.cc
           cut_attempt.cc snapshot_checker.cc snapshot_director.cc snapshot_reader.cc trace_output.cc
-          load_director.cc loader.cc lost_sectors.cc reverter.cc space_checker.cc bad_pages.cc
+          load_director.cc loader.cc lost_sectors.cc reverter.cc space_checker.cc bad_pages.cc tie_director.cc
   DEPS sim_checkers copyset client replica chunkstore raft wal wire io_sim base)
 
 curve_test(sim_test

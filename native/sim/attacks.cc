@@ -220,6 +220,19 @@ bool Nemesis::attack_by_damage(uint32_t leader, const std::vector<uint32_t>& fol
   return true;
 }
 
+// A replica that has gone on alone loses the end of its log, and perhaps the other's demotion with
+// it. The stale replica must not lead then (R28).
+bool Nemesis::attack_the_last_log() {
+  Node& node = world_.node(unlucky_);
+  if (node.state != NodeState::kUp || random_.chance(0.5)) return false;
+  tell("attack: " + node.name + " has the last copy, and loses the end of its log");
+  world_.crash(node, CrashKind::kPower);
+  node.disk->refuse_last_until(world_.now_ns() + 100 * kMillisecond, targets_.log_path,
+                               random_.skewed(2 << 20));
+  revive_later(node, random_.between(1, 20) * kMillisecond);
+  return true;
+}
+
 // A store goes back to a snapshot of its disk. Another one has missed what happened since, and is
 // the first that it meets. The stores that know better are down or cut off for a while (R19).
 bool Nemesis::attack_by_revert() {
@@ -253,7 +266,7 @@ bool Nemesis::attack() {
   if (!targets_.leader || !targets_.followers) return false;
   const uint32_t leader = targets_.leader(random_.next());
   std::vector<uint32_t> followers = targets_.followers(leader);
-  if (followers.size() < 2) return false;
+  if (followers.size() < (plan_.ties ? 1u : 2u)) return false;
   random_.shuffle(followers);
   const bool rots = plan_.weight[static_cast<size_t>(Fault::kBitRot)] != 0;
   if (rots && random_.chance(0.7) && attack_by_damage(leader, followers)) return true;
@@ -276,10 +289,11 @@ bool Nemesis::attack() {
       attack_by_starving(leader, followers);
       return true;
     case 3:
+      if (followers.size() < 2) return false;
       attack_by_restart(leader, followers[0], followers[1]);
       return true;
     case 4:
-      return attack_by_forgotten_vote(leader, followers[0], followers[1]);
+      return followers.size() >= 2 && attack_by_forgotten_vote(leader, followers[0], followers[1]);
     default:
       return attack_by_pause(leader);
   }

@@ -68,12 +68,13 @@ std::string describe_copysets(StoreNodes& stores) {
 
 // Every copyset gets its voters on stores that are alive, and no other replica stays.
 void Convergence::mend() {
-  if (!membership_) return;
-  membership_->heal();
+  if (!membership_ && !ties_) return;
+  ties_ ? ties_->heal() : membership_->heal();
   std::string why;
   uint32_t looks = 0;
   const auto done = [&] {
-    if (membership_->healed(&why)) return true;
+    if (ties_ ? ties_->healed(&why) || ties_->awaits_consent() : membership_->healed(&why))
+      return true;
     if (++looks % kFullLooks == 0) make_space();
     return false;
   };
@@ -82,6 +83,10 @@ void Convergence::mend() {
 
 void Convergence::run() {
   mend();
+  if (ties_ && ties_->awaits_consent()) {  // I/O has to wait, so the run ends here
+    ++verdict_.counts["consents_awaited"];
+    return check_registers();
+  }
   drain();
   if (snapshots_) settle();  // so that the final reads see what the last merges have done
   read_all();

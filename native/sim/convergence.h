@@ -8,6 +8,7 @@
 #include "native/sim/simulation.h"
 #include "native/sim/snapshot_director.h"
 #include "native/sim/store_node.h"
+#include "native/sim/tie_director.h"
 #include "native/sim/verdict.h"
 
 namespace curve::sim {
@@ -17,13 +18,15 @@ std::string describe_copysets(StoreNodes& stores);  // for messages
 class Convergence {
  public:
   Convergence(World& world, Verdict& verdict, StoreNodes& stores, Director& director,
-              uint64_t limit_ns, Membership* membership, SnapshotDirector* snapshots)
+              uint64_t limit_ns, Membership* membership, TieDirector* ties,
+              SnapshotDirector* snapshots)
       : world_(world),
         verdict_(verdict),
         stores_(stores),
         director_(director),
         limit_ns_(limit_ns),
         membership_(membership),
+        ties_(ties),
         snapshots_(snapshots) {}
   void run();
 
@@ -56,6 +59,7 @@ class Convergence {
   uint64_t limit_ns_;
   uint64_t deadline_ns_ = 0;     // of the running wait()
   Membership* membership_;       // null: the members are those of genesis
+  TieDirector* ties_;            // null: no tie is broken
   SnapshotDirector* snapshots_;  // null: the run has none
 };
 

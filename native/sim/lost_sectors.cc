@@ -109,7 +109,13 @@ struct LossTrial {
   bool was_removed(size_t keeper) {
     return std::ranges::any_of(members(), [&](size_t number) {
       replica::ReplicaGroup* group = stores.replica(number, index);
-      return group && !raft::is_voter(group->raft().config(), StoreNodes::store_id(keeper));
+      if (!group) return false;
+      const raft::Member* member =
+          raft::find_member(group->raft().config(), StoreNodes::store_id(keeper));
+      // A demoted replica stays a member, and its copy counts (R28).
+      const bool may_be_demoted =
+          stores.running(number)->server().replica().host().breaks_ties(group->id());
+      return !member || (member->role != raft::MemberRole::kVoter && !may_be_demoted);
     });
   }
 

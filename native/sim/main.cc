@@ -33,9 +33,9 @@ int usage(const std::string& why) {
       stderr,
       "curve_sim: %s\n"
       "usage: curve_sim --seeds N [--start S] [--jobs J] [--long] [--twice-every N] [--theme T] "
-      "[--only replicas|spine] [--with snapshots|loads|near]\n"
+      "[--only replicas|spine] [--with snapshots|loads|near|ties]\n"
       "       curve_sim --seed S [--trace[=all]] [--without "
-      "FAULT|transfers|fences|snapshots|loads|near]... "
+      "FAULT|transfers|fences|snapshots|loads|near|ties]... "
       "[--safety-ms N] [--clients N] [--volumes N] [--depth N]\n"
       "       curve_sim --minimize S [--only replicas|spine]\n"
       "       curve_sim --mutant NAME --seeds N [--start S]\n",

@@ -342,13 +342,16 @@ bool Nemesis::act(Fault fault) {
       io_errors();
       break;
     case Fault::kBitRot:
+      if (targets_.has_last_copy(unlucky_)) return attack_the_last_log();
       ++verdict_.counts["rotten_bits"];
       rot();
       break;
     case Fault::kLostWrite:
+      if (targets_.has_last_copy(unlucky_)) return false;
       lost_writes();
       break;
     case Fault::kBadPages:
+      if (std::ranges::any_of(targets_.stores, targets_.has_last_copy)) return false;
       if (!targets_.spoil_pages || !targets_.spoil_pages(random_)) return false;
       ++verdict_.counts["bad_pages"];
       if (random_.chance(0.3)) act(Fault::kCrashAll);

@@ -43,6 +43,8 @@ struct NemesisTargets {
   std::string log_path;  // the WAL on a node's disk
   // The store runs, and none of its replicas is damaged.
   std::function<bool(Node& node)> whole;
+  // Only this store has the newest writes of some copyset (R28).
+  std::function<bool(uint32_t node)> has_last_copy = [](uint32_t) { return false; };
   // A node that is being filled by its leader (R10); null: none, or nobody knows.
   std::function<Node*(uint64_t random)> filled;
   // A leader, and one that it fills and that has no majority with it.
@@ -92,6 +94,7 @@ class Nemesis {
   void await_filling(uint64_t until_ns);
   void attack_by_parting(uint32_t leader, uint32_t follower);
   bool attack_by_damage(uint32_t leader, const std::vector<uint32_t>& followers);
+  bool attack_the_last_log();
   bool attack_by_revert();
   void isolate_from_stores(uint32_t node, uint64_t for_ns);
   void cut_pair(uint32_t a, uint32_t b, uint64_t for_ns);

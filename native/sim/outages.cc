@@ -63,7 +63,7 @@ bool Outages::lacks_majority(size_t index) {
 std::string Outages::unfinished(uint64_t begun_before_ns) {
   bool reads_may_wait = false;
   for (size_t index = 0; index < stores_.copysets().size(); ++index) {
-    if (lacks_majority(index)) return {};
+    if (ties_ ? !ties_->must_go_on(index) : lacks_majority(index)) return {};
     raft::Group* leader = leader_of(index);
     if (!leader || leader->commit() >= leader->read_index()) continue;
     if (std::ranges::all_of(leader->progress(), &raft::Progress::active))

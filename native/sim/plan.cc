@@ -1,6 +1,7 @@
 #include "native/sim/plan.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace curve::sim {
 namespace {
@@ -404,6 +405,7 @@ void choose_replicas(Plan& plan, Random& random) {
   // Where stores are full, one of two holds its copyset up.
   if (!plan.load.small_stores && random.chance(plan.trim_interval_ns ? 0.4 : 0.15))
     plan.replicas = kOthers[random.below(std::size(kOthers))];
+  if (plan.faults.ties) plan.replicas = 2;
   plan.stores = plan.stores + plan.replicas - 3;
   if (plan.replicas < 3) plan.members.death_chance = 0;
   // Of two, one that loses pages while voters change may leave none that can be elected.
@@ -422,6 +424,16 @@ void choose_replicas(Plan& plan, Random& random) {
     plan.stores = plan.replicas + (plan.replicas + 1) / 2;
     plan.faults.weight[static_cast<size_t>(Fault::kBitRot)] = 0;  // of the last copy, perhaps
   }
+}
+
+// One of two replicas goes on alone (R28), so only the metaservers can witness its revert. A read
+// of a corrupt sector waits for the other store, so such runs have no outage.
+void add_ties(Plan& plan) {
+  plan.faults.ties = plan.server.raft.awaits_tie_pools = true;
+  plan.members.loses_majority = plan.members.loses_history = false;
+  if (!std::exchange(plan.metaserver_witnesses, true)) plan.server.raft.witness_wait_ns = 0;
+  if (!plan.faults.rots() && !plan.faults.weight[static_cast<size_t>(Fault::kBadPages)])
+    plan.outages = std::max(plan.outages, 1u);
 }
 
 // Snapshots go with every theme. Merges are slow enough to meet faults, and quick enough to end
@@ -562,6 +574,7 @@ Plan make_plan(uint64_t seed, bool whole, const PlanChanges& changes) {
   const Theme& theme = theme_of(random, whole, changes.theme);
   plan.theme = theme.name;
   theme.apply(plan, random);
+  if (whole && changes.ties.value_or(seed % 19 == 18)) add_ties(plan);
   if (whole) choose_replicas(plan, random);
   if (whole && !plan.load.scatters) add_snapshots(plan, random.split("snapshots"), changes);
   if (whole) add_compact_formats(plan, random.split("compact"));
@@ -592,6 +605,7 @@ std::string describe(const Plan& plan) {
          " stores, lease " + std::to_string(plan.server.raft.lease_ns / kMillisecond) +
          " ms, a command every " +
          std::to_string(plan.director.interval_ns_max / 2 / kMillisecond) + " ms";
+  if (plan.faults.ties) out += ", ties are broken";
   if (plan.outages) out += ", outages";
   if (plan.server.near_reads) out += ", near reads";
   if (plan.faults.stops_clocks) out += ", pauses stop clocks";

@@ -55,6 +55,7 @@ struct FaultPlan {
   bool parting = false;          // attacks are mostly of a leader and one that it fills
   bool straddle_leases = false;  // pauses and cuts of about the length of a lease and an election
   bool stops_clocks = false;     // a pause stops the clock too, as in a virtual machine
+  bool ties = false;             // the metaservers break the ties of two replicas (R28)
   uint64_t down_ns_max = 5 * kSecond;
   bool any() const;
   bool rots() const;  // a disk changes or forgets what it holds
@@ -144,6 +145,7 @@ struct PlanChanges {
   bool no_transfers = false, no_fences = false;
   std::optional<bool> snapshots, loads;  // instead of the seed's choice
   std::optional<bool> near;              // reads from followers
+  std::optional<bool> ties;              // two replicas, of which one may go on alone
   std::string theme;                     // instead of the seed's
   bool longer = false;                   // at least 5,000 client operations and 10 faults
 };

@@ -15,6 +15,7 @@ std::string text_of(const PlanChanges& changes) {
   if (changes.snapshots) out += *changes.snapshots ? " --with snapshots" : " --without snapshots";
   if (changes.loads) out += *changes.loads ? " --with loads" : " --without loads";
   if (changes.near) out += *changes.near ? " --with near" : " --without near";
+  if (changes.ties) out += *changes.ties ? " --with ties" : " --without ties";
   if (changes.longer) out += " --long";
   if (changes.safety_ns) out += " --safety-ms " + std::to_string(changes.safety_ns / kMillisecond);
   if (changes.clients) out += " --clients " + std::to_string(changes.clients);
@@ -46,6 +47,8 @@ bool take_change(PlanChanges& changes, std::string_view option, const std::strin
     changes.loads = option == "--with";
   } else if ((option == "--with" || option == "--without") && value == "near") {
     changes.near = option == "--with";
+  } else if ((option == "--with" || option == "--without") && value == "ties") {
+    changes.ties = option == "--with";
   } else if (option == "--without") {
     const auto fault = find_fault(value);
     if (!fault) return false;

@@ -5,6 +5,7 @@
 #include "native/sim/content_checker.h"
 #include "native/sim/convergence.h"
 #include "native/sim/director.h"
+#include "native/sim/disk.h"
 #include "native/sim/lost_sectors.h"
 #include "native/sim/nemesis.h"
 #include "native/sim/network.h"
@@ -84,10 +85,22 @@ RunResult run_spine(const RunOptions& options) {
   Reverter reverter(world, plan, stores);
   targets.take_image = [&reverter](Node& node) { reverter.take_image(node); };
   targets.revert = [&reverter](Node& node) { return reverter.revert(node); };
+  std::unique_ptr<TieDirector> ties;
+  if (plan.faults.ties) {
+    ties = std::make_unique<TieDirector>(world, verdict, plan, stores, random.split("ties"));
+    ties->on_change = [&] { director.routes_changed(); };
+    // No pool survives the loss of a write that has one copy.
+    ties->on_alone = [&](size_t store) { stores.node(store).disk->lose_blocks_until(0, 0, 0); };
+    targets.has_last_copy = [&](uint32_t node) {
+      return ties->has_last_copy(stores.number_of(node));
+    };
+    director.route = [&](size_t index) -> const std::vector<size_t>& { return ties->route(index); };
+  }
   Nemesis nemesis(world, verdict, plan.faults, targets, random.split("nemesis"));
   stores.on_ended([&nemesis](Node& node) { nemesis.process_ended(node); });
   std::unique_ptr<Membership> membership;
-  if (plan.stores > plan.replicas && random.split("membership").chance(plan.members.chance)) {
+  if (!ties && plan.stores > plan.replicas &&
+      random.split("membership").chance(plan.members.chance)) {
     membership = std::make_unique<Membership>(
         world, verdict, plan, stores, random.split("members"), [&] { return nemesis.may_bury(); },
         [&](Node& node) -> Node& {
@@ -116,19 +129,21 @@ RunResult run_spine(const RunOptions& options) {
   world.run_until([&] { return verdict.failed() || director.idle(); }, 5 * kSecond);
   nemesis.start();
   if (membership) membership->start();
+  if (ties) ties->start();
   if (snapshots) snapshots->start();
-  Outages outages(world, verdict, stores, director, nemesis, random.split("outages"));
+  Outages outages(world, verdict, stores, director, nemesis, ties.get(), random.split("outages"));
   for (uint32_t done = 0; done < plan.outages; ++done) outages.run_one();
   run_safety_phase(world, verdict, plan, [&] { return verdict.counts["ops"]; });
   if (!verdict.failed()) {
     director.stop();
     if (snapshots) snapshots->stop();
     nemesis.stop();
-    Convergence(world, verdict, stores, director, options.liveness_ns, membership.get(),
+    Convergence(world, verdict, stores, director, options.liveness_ns, membership.get(), ties.get(),
                 snapshots.get())
         .run();
   }
-  if (!verdict.failed() && !plan.load.small_stores && random.split("loses").chance(0.25))
+  const bool waits = ties && ties->awaits_consent();
+  if (!verdict.failed() && !waits && !plan.load.small_stores && random.split("loses").chance(0.25))
     check_lost_sectors(world, verdict, shape, stores, director, random.split("losses"));
   world.end();
   return result_of(world, verdict);
