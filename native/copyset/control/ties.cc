@@ -17,6 +17,15 @@ constexpr uint64_t kQuietPeerNs = 100'000'000;
 constexpr uint64_t kWithheldNs = 2'000'000'000;
 constexpr uint64_t kAskAgainNs = 500'000'000;
 
+// A returning replica gets its vote when it has nearly caught up, and may then have no space for
+// the rest. It is no second copy, and would hold up even the deletions that make space.
+bool lacks_committed_entries(const raft::Group& raft, const StoreId& other) {
+  if (raft.role() != raft::Role::kLeader) return false;
+  return std::ranges::any_of(raft.progress(), [&](const raft::Progress& each) {
+    return each.store == other && each.next <= raft.commit();
+  });
+}
+
 }  // namespace
 
 Ties::Ties(const Store& store, const Copysets& copysets) : store_(store), copysets_(copysets) {
@@ -83,7 +92,8 @@ void Ties::look() {
         trouble.since_ns = now;
         alert_until_ns_ = now + kAlertNs;
       }
-      if (!has_waited_enough(other, trouble) || now < trouble.asked_ns + kAskAgainNs) continue;
+      if (!has_waited_enough(raft, other, trouble) || now < trouble.asked_ns + kAskAgainNs)
+        continue;
       trouble.asked_ns = now;
       ties.push_back({copyset->id, raft.term(), other});
     }
@@ -100,13 +110,14 @@ bool Ties::is_held_up(const raft::Group& raft, const StoreId& other, Trouble& tr
   return !raft.is_following(other) || (stands_still && match < raft.durable_index());
 }
 
-bool Ties::has_waited_enough(const StoreId& other, const Trouble& trouble) const {
+bool Ties::has_waited_enough(const raft::Group& raft, const StoreId& other,
+                             const Trouble& trouble) const {
   const uint64_t now = store_.now_ns(), waited_ns = now - trouble.since_ns;
   if (now >= store_.replica.host().heard_at_ns(other) + store_.options.raft.lease_ns)
     return waited_ns >= kQuietPeerNs;
   const replica::Room room = store_.replica.peer_room(other);
   const bool is_full = (room.blocks == 0 || !room.fences) && !CURVE_MUTANT("r28_demotes_the_full");
-  return !is_full && waited_ns >= kWithheldNs;
+  return waited_ns >= kWithheldNs && (!is_full || lacks_committed_entries(raft, other));
 }
 
 }  // namespace curve::copyset

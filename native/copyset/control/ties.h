@@ -3,7 +3,8 @@
 //
 // Invariants:
 //  - Asking changes nothing here, and is repeated while its reason lasts.
-//  - A full peer is no reason (R8), and a store whose own disk does not answer asks for nothing.
+//  - A full peer is no reason (R8), unless it lacks committed entries.
+//  - A store whose own disk does not answer asks for nothing.
 //  - A store without such pools has no timer. Otherwise it looks at their copysets twice a second,
 //    and more often only after a sign of trouble.
 // Thread: the loop's.
@@ -44,7 +45,8 @@ class Ties {
   void look();
   void look_in(uint64_t delay_ns);
   bool is_held_up(const raft::Group& raft, const StoreId& other, Trouble& trouble) const;
-  bool has_waited_enough(const StoreId& other, const Trouble& trouble) const;
+  bool has_waited_enough(const raft::Group& raft, const StoreId& other,
+                         const Trouble& trouble) const;
 
   const Store store_;
   const Copysets& copysets_;
