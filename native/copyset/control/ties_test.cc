@@ -225,6 +225,15 @@ TEST_F(TwoVotersOfUnequalSize, AskForNothingWhenOneIsFull) {
   run_until([] {}, [&] { return blocked.ended; });
   EXPECT_EQ(blocked.code, Code::kNoSpace);
   EXPECT_TRUE(asked[0].empty() && asked[1].empty());
+  // Nor is a late acknowledgement of the full store a reason.
+  run_until([] {}, [&] { return leader_of(copyset()) == 0; });
+  slow_disk(1, 4 * kSecond, 1'000'000);
+  Io late;
+  submit(late, client::IoType::kWrite, 0, filler(kSectorBytes));
+  wait(4 * kSecond);
+  EXPECT_FALSE(late.ended);
+  EXPECT_FALSE(asked[0].contains(copyset()));
+  while (!late.ended) wait(kSecond);
 }
 
 }  // namespace
