@@ -62,10 +62,12 @@ def _one_copy(
         do(wait("until the second replicas have caught up")),
         otherwise(investigate("see in `curve task list` what they wait for")),
     ]
+    add = step(Action.ADD_CHUNKSERVER, "that can take the second replicas", pool.name)
     if away:
         back = "until the chunkservers that other findings name are back, and have caught up"
-        add = step(Action.ADD_CHUNKSERVER, "that can take the second replicas", pool.name)
         remedies = [do(wait(back)), otherwise(add)]
+    elif len(pool.store_ids) < pool.replica_count:  # the other one was removed
+        remedies[0] = do(add)
     return finding("one_copy", pool.name, message, *remedies).due_to(ABSENT, *map(store_id, away))
 
 
@@ -76,8 +78,9 @@ def _only_copy_down(store: pb.Chunkserver, parts: Sequence[OneCopy.Survivor], no
         store,
         "only_copy_down",
         f"does not serve, and has the only current copy of {copysets}. Their I/O waits until it "
-        f"runs again, because their other replicas lack the writes {since}",
-        do(step(Action.START, "it with its disk, which loses nothing", store_id(store))),
+        f"runs again, because their other replicas lack the writes {since}. Nothing is lost if it "
+        "returns with its disk",
+        do(step(Action.START, "it", store_id(store))),
         if_lost(
             [store_id(store)],
             run("chunkserver remove --lost --accept-loss", short_id(store)),

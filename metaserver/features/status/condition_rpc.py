@@ -181,7 +181,9 @@ class ConditionCalls(Calls):
         """The worst that is true of the volume, and why."""
         state, counts = self._state, reach.counts
         if counts.without_leader:
-            return "unavailable", f"{counts.without_leader} of its copysets have no leader. {_SEE}"
+            verb = "has" if counts.without_leader == 1 else "have"
+            problem = f"{counts.without_leader} of its copysets {verb} no leader."
+            return "unavailable", f"{problem} {_SEE}"
         if volume.volume_id in state.snapshots.damaged:
             return "damaged", f"A forced reconfiguration has lost a part of it. {_SEE}"
         if load := state.load_of(volume.volume_id):

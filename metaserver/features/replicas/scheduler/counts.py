@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from metaserver.features.pools.records import FailureDomain
 from metaserver.features.replicas.records import MoveReason
 from metaserver.features.replicas.scheduler.board import Store
 from metaserver.features.replicas.scheduler.decisions import CHUNKSERVER
@@ -45,6 +46,8 @@ def _add_one(draft: Draft, copyset_id: int) -> None:
     why, needed = _why(draft, copyset_id), missing if len(board.members[copyset_id]) > 1 else 1
     if len({store.domains[level] for store in fitting}) < needed:
         lack = f"too few other {level}s have a chunkserver that is up and has free space"
+        if level == FailureDomain.CHUNKSERVER:
+            lack = "too few other chunkservers are up and have free space"
         usual = f"{lack}: add or start one", CHUNKSERVER
         lack, need = draft.domain_needed(copyset_id, b"") or usual
         draft.note(f"{why}, and {lack}", copyset_id, need)

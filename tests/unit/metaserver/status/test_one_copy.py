@@ -1,5 +1,7 @@
 """What users learn while one of two replicas has gone on alone (R28)."""
 
+from types import SimpleNamespace
+
 import pytest
 from harness.models.bystanders import request_class
 from harness.models.metaserver_cluster import CLUSTER
@@ -11,6 +13,7 @@ from curve_py.errors import ConflictError
 from curve_py.proto import health_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.records.replicas import task_list
+from curve_py.rules.health import one_copy
 from curve_py.rules.health.messages import health_report
 from metaserver.entrypoints.bootstrap import KeyCalls
 
@@ -86,6 +89,7 @@ async def test_with_only_the_stale_replica_health_names_both_ways_out(alone):
     down, subject = found["only_copy_down"], uuid_text(survivor.store_id)
     assert down.subject == subject
     assert "Their I/O waits" in down.message
+    assert "Nothing is lost if it returns with its disk" in down.message
     start, give_up = down.remedies
     assert (start.steps[0].action, give_up.condition) == ("start", "disk_lost")
     assert "copyset recover --accept-loss` (this gives up the writes since 20" in give_up.text
@@ -104,6 +108,15 @@ async def test_after_the_survivors_removal_health_still_says_which_writes_are_lo
     await alone.call("RemoveChunkserver", removal)
     found = await eventually_async(lambda: findings(alone), holds=lambda f: "copysets_lost" in f)
     assert "lack the writes since 20" in found["copysets_lost"].message
+
+
+@pytest.mark.parametrize(("store_count", "action"), [(1, "add_chunkserver"), (2, "wait")])
+def test_health_asks_for_a_chunkserver_when_no_replica_can_return(store_count, action):
+    pool = pb.Pool(name="p", replica_count=2, store_ids=[bytes([n]) for n in range(store_count)])
+    survivors = [health_pb2.OneCopy.Survivor(copyset_count=1, since_ms=1)]
+    survey = SimpleNamespace(now_ms=2, stores_of=lambda _: [])
+    draft = one_copy._one_copy(pool, health_pb2.OneCopy(), survivors, survey)
+    assert draft.remedies[0].steps[0].action == action
 
 
 async def test_the_stores_learn_which_pools_break_ties(alone):
