@@ -20,6 +20,10 @@ from curve_py.client import Cluster, LostMajority
 from curve_py.client.discovery.directory import ClusterDirectory
 
 UNFINISHED_EXIT = 3
+_NONE_LOST = (
+    "No copyset has lost its majority for good. A chunkserver counts as lost only after "
+    "`curve chunkserver remove --lost`."
+)
 _WAIT_SECONDS = 60.0
 _LOOK_SECONDS = 0.5
 
@@ -93,10 +97,12 @@ def run(
             )
             for each in left
         ],
-        empty=empty or "No copyset has lost its majority for good.",
+        empty=empty or _NONE_LOST,
     )
     if left:
-        if not accept_loss:
+        if accept_loss:
+            output.note("Their recovery goes on. `curve copyset recover` shows what is left.")
+        else:
             output.note("With --accept-loss they go on with what is left; the rest is gone then.")
         raise typer.Exit(UNFINISHED_EXIT)
 
