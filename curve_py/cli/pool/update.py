@@ -60,8 +60,8 @@ def run(
 ) -> None:
     """Change a pool's replica count, failure domain, disk class, limits, trash time or locality.
 
-    A setting that is left out stays, and the value `none` removes one. Replicas follow in the
-    background, while the volumes stay in use.
+    A setting that is left out stays, and `none` removes a limit, a time or the disk class. Replicas
+    follow in the background, while the volumes stay in use.
     """
     with Cluster.connect(dir) as cluster:
         before = cluster.pools() if replicas or min_replicas else []
