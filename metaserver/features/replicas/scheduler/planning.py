@@ -25,7 +25,12 @@ from metaserver.features.replicas.scheduler.leaders import (
     move_leaders_away,
 )
 from metaserver.features.replicas.scheduler.locality import NO_DEMAND, Demand, follow_clients
-from metaserver.features.replicas.scheduler.repair import drain, name_unreachable, replace_lost
+from metaserver.features.replicas.scheduler.repair import (
+    drain,
+    name_unreachable,
+    replace_demoted,
+    replace_lost,
+)
 from metaserver.features.replicas.scheduler.running import review_moves
 from metaserver.features.replicas.scheduler.space import make_room
 from metaserver.features.replicas.scheduler.spread import (
@@ -51,6 +56,7 @@ def plan(
     name_unreachable(draft)
     move_leaders_away(draft)
     leave_full_stores(draft)
+    replace_demoted(draft)
     replace_lost(draft)
     drain(draft)
     if any(pool.unformed for pool in tables.pools.values()):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from itertools import islice
 
+from metaserver.domain import ties
 from metaserver.domain.health_view import StoreState
 from metaserver.features.chunkservers.records import ChunkserverLife
 from metaserver.features.replicas.records import MoveReason
@@ -41,6 +42,15 @@ def name_unreachable(draft: Draft) -> None:
                     "leads, but does not reach the leading metaserver: check its network and clock"
                 )
                 draft.note(f"{store.name} {why}", copyset_id)
+
+
+def replace_demoted(draft: Draft) -> None:
+    """Rebuilds the replicas whose return was given up. Their copysets have only one copy (R28)."""
+    alone = {copyset.copyset_id for copyset in ties.with_one_copy(draft.tables)}
+    for copyset_id in draft.in_turn(alone - draft.board.moving):
+        if draft.board.is_whole(copyset_id):
+            _rebuild(draft, copyset_id, None, MoveReason.REPLACE, "only one copy is left")
+        draft.board.moving.add(copyset_id)  # it gets a second copy before anything else
 
 
 def replace_lost(draft: Draft) -> None:
@@ -109,8 +119,6 @@ def drain(draft: Draft) -> None:
                 draft.note(
                     f"{store.name} is drained, which waits until the pool is formed", copyset_id
                 )
-            elif draft.tables.copysets[copyset_id].alone_since_ms and draft.missing(copyset_id) > 0:
-                continue  # the only copy first gets a second one (counts.py)
             elif draft.board.may_leave(copyset_id, store):
                 _rebuild(draft, copyset_id, store, MoveReason.DRAIN, f"{store.name} is drained")
             else:
@@ -119,7 +127,16 @@ def drain(draft: Draft) -> None:
                 )
 
 
-def _rebuild(draft: Draft, copyset_id: int, source: Store, reason: MoveReason, why: str) -> None:
+def rebuild_targets(draft: Draft, copyset_id: int, source: bytes) -> list[Store]:
+    """The stores that may take the replica of `source`, or a missing one, even if they get full."""
+    unformed = draft.tables.unformed_for(copyset_id)
+    candidates = draft.board.candidates(copyset_id, source, 100)
+    return [store for store in candidates if store.store_id not in unformed]
+
+
+def _rebuild(
+    draft: Draft, copyset_id: int, source: Store | None, reason: MoveReason, why: str
+) -> None:
     """In a failure domain of its own, unless the copyset has too many replicas."""
     if draft.missing(copyset_id) < 0:
         draft.urgent |= draft.start(copyset_id, source, None, reason, why)
@@ -129,29 +146,30 @@ def _rebuild(draft: Draft, copyset_id: int, source: Store, reason: MoveReason, w
         draft.queue(1, draft.board.size_of(copyset_id))
         return
     draft.looks += len(draft.board.usable)
-    unformed = set(draft.tables.unformed_for(copyset_id))
-    candidates = draft.board.candidates(copyset_id, source.store_id, 100)
-    formed = [store for store in candidates if store.store_id not in unformed]
-    target = draft.board.best_target(copyset_id, source.store_id, formed, draft.limits.full_percent)
+    source_id = source.store_id if source else b""
+    formed = rebuild_targets(draft, copyset_id, source_id)
+    target = draft.board.best_target(copyset_id, source_id, formed, draft.limits.full_percent)
     if target is None:
-        unready = "the pool is not formed yet", NO_NEED
-        rest, need = unready if candidates else _why_nowhere(draft, copyset_id, source)
+        rest, need = _why_nowhere(draft, copyset_id, source_id)
         draft.note(f"{why}, and {rest}", copyset_id, need)
         return
     draft.urgent |= draft.start(copyset_id, source, target, reason, why)
 
 
-def _why_nowhere(draft: Draft, copyset_id: int, source: Store) -> tuple[str, Need]:
-    if needed := draft.domain_needed(copyset_id, source.store_id):
+def _why_nowhere(draft: Draft, copyset_id: int, source: bytes) -> tuple[str, Need]:
+    if draft.tables.unformed_for(copyset_id) and draft.board.candidates(copyset_id, source, 100):
+        return "the pool is not formed yet", NO_NEED
+    if needed := draft.domain_needed(copyset_id, source):
         return needed
     members = draft.board.members[copyset_id]
     others = [s for s in draft.board.usable_for(copyset_id >> 32) if s.store_id not in members]
     if not others:
         if disk_class := draft.board.classes.get(copyset_id >> 32):
             return f"there is no other chunkserver of class '{disk_class}': add one", CHUNKSERVER
-        text = f"there is no other chunkserver for one of {len(members)} replicas: add one"
+        count = len(members) + (not source)
+        text = f"there is no other chunkserver for one of {count} replicas: add one"
         return text, CHUNKSERVER
-    if not draft.board.apart(copyset_id, source.store_id, others):
+    if not draft.board.apart(copyset_id, source, others):
         text = "every other chunkserver is on a disk that has a replica already: add a disk"
         return text, CHUNKSERVER
     barred = [s for s in draft.board.usable if draft.board.is_barred(copyset_id, s)]

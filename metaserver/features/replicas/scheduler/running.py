@@ -11,6 +11,7 @@ from metaserver.features.chunkservers.records import ChunkserverLife
 from metaserver.features.replicas.commands import CancelMove
 from metaserver.features.replicas.records import Move, MoveReason, MoveStep
 from metaserver.features.replicas.scheduler.draft import Draft
+from metaserver.features.replicas.scheduler.repair import rebuild_targets
 
 
 def review_moves(draft: Draft) -> None:
@@ -67,14 +68,12 @@ def _is_only_hope(draft: Draft, move: Move, owed_bytes: int) -> bool:
         return True
     if draft.missing(move.copyset_id) <= 0:
         return False
-    is_excused = target.is_in_maintenance or target.view.full
-    is_up = target.view.state is StoreState.UP
-    if not (target.view.state.is_lost or (is_up and not is_excused and _why_stalled(draft, move))):
+    is_expected = target.view.state is StoreState.UP and not target.is_in_maintenance
+    if not (target.view.state.is_lost or (is_expected and _why_stalled(draft, move))):
         return True
-    others = board.candidates(move.copyset_id, b"", draft.limits.full_percent)
-    others = [each for each in others if each is not target]
+    others = [each for each in rebuild_targets(draft, move.copyset_id, b"") if each is not target]
     needed_bytes = board.size_of(move.copyset_id) + owed_bytes // max(1, len(others))
-    return not any(each.can_take(needed_bytes, draft.limits.full_percent) for each in others)
+    return not any(board.has_space(each, needed_bytes) for each in others)
 
 
 def _why_cancel(draft: Draft, move: Move) -> str:

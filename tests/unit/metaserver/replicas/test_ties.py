@@ -249,7 +249,7 @@ def is_cancelled(model):
     return any(isinstance(d, CancelMove) for _ in range(30) for d in model.plan().decisions)
 
 
-@pytest.mark.parametrize("trouble", ["silent", "maintenance", "full", "drained"])
+@pytest.mark.parametrize("trouble", ["silent", "maintenance", "drained"])
 def test_a_return_outlasts_the_troubles_of_its_store(trouble):
     model = demoted()
     model.add()
@@ -261,14 +261,15 @@ def test_a_return_outlasts_the_troubles_of_its_store(trouble):
         model.lose(B, StoreState.DOWN)
     if trouble == "maintenance":
         model.run(SetMaintenance(b"", (B,), 9))
-    model.flaws[B] = {"stalled": trouble == "silent", "full": trouble == "full"}
+    model.flaws[B] = {"stalled": trouble == "silent"}
     assert not is_cancelled(model)
 
 
-@pytest.mark.parametrize("trouble", ["gone", "stalled"])
+@pytest.mark.parametrize("trouble", ["gone", "stalled", "full"])
 def test_a_return_is_given_up_only_for_another_store_and_while_the_survivor_leads(trouble):
     model = demoted()
     model.lazy.add(B)
+    model.flaws[B] = {"full": trouble == "full"}
     if trouble == "gone":
         model.lose(B)
     assert not is_cancelled(model)
@@ -277,6 +278,13 @@ def test_a_return_is_given_up_only_for_another_store_and_while_the_survivor_lead
     assert not is_cancelled(model)
     model.lose(A, StoreState.UP)
     assert is_cancelled(model)
+
+
+def test_a_full_store_keeps_a_return_that_gets_on():
+    model = demoted()
+    model.add()
+    model.flaws[B] = {"full": True}
+    assert not is_cancelled(model)
 
 
 def test_no_more_returns_are_given_up_than_the_other_store_can_take():
@@ -300,7 +308,23 @@ def test_a_removed_store_is_replaced_before_the_survivor_is_drained():
     model.add()
     model.run(DrainChunkserver(b"d" * 16, A, True))
     (move,) = starts(model.plan())
-    assert (move.source, move.reason) == (b"", MoveReason.COUNT)
+    assert (move.source, move.reason) == (b"", MoveReason.REPLACE)
+
+
+def test_successors_are_rebuilt_with_the_full_limits_and_space_of_a_rebuild():
+    model = demoted(copysets=8)
+    model.lose(B)
+    model.add(capacity=int(8.6 * model.sizes[FIRST]))  # 93 % full in the end
+    model.apply(model.plan())
+    assert all(move.cancelled for move in model.state.moves.values())
+    for move in list(model.state.moves.values()):
+        model.advance(move)
+    assert len(starts(model.plan())) == model.limits.syncs_per_store_max
+    for _ in range(20):
+        model.apply(model.plan())
+        for move in list(model.state.moves.values()):
+            model.advance(move)
+    assert {each.replicas for each in model.state.copysets.values()} == {(A, C)}
 
 
 def test_returns_do_not_use_up_the_limits_of_other_moves():
