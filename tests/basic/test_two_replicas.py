@@ -1,8 +1,8 @@
 """A pool of two replicas goes on with either, and takes the other back."""
 
+from harness.cluster import RunningCluster
 from harness.faults import checked_load, more
 from harness.two_replicas import alone, wait_until_whole
-from harness.cluster import RunningCluster
 
 
 def test_each_of_two_stores_dies_under_load(tmp_path, request):
@@ -16,5 +16,6 @@ def test_each_of_two_stores_dies_under_load(tmp_path, request):
                 servers.crash(victim)
                 more(loads, 300)
                 assert alone(cluster)
+                assert any("only one" in each.error for each in cluster.volumes().check("data"))
                 servers.launch(victim)
                 wait_until_whole(cluster)

@@ -26,6 +26,7 @@ from metaserver.service.replicator import Replicator
 
 _ATTEMPTS = 20
 _PAUSE_SECONDS = 0.25
+_ONE_COPY = "It has only one current copy, so there is none to compare with. See: curve health"
 
 
 class Inspections:
@@ -132,6 +133,7 @@ class Inspections:
                         chunks=outcome.chunks,
                         replicas=outcome.replicas,
                         differences=[*found.values(), *unheard],
+                        error=_ONE_COPY if outcome.replicas == 1 < pool.replica_count else "",
                     )
                 trouble = outcome.error if outcome.led else "nobody leads it"
                 hint = outcome.leader
