@@ -305,6 +305,9 @@ class Recovery:
         if not self._keeps_up(move):
             self.journal.waits[move.copyset_id] = "the learner is not filled yet"
             return False
+        # A voter that has just died looks well for a second, but confirms no leader.
+        if is_guarded and not await self._read_voters(move.copyset_id):
+            return False
         command = AllowPromotion(move.copyset_id, move.move_id)
         return not is_guarded or await self._replicator.submit(command) == Done(changed=True)
 
@@ -323,7 +326,19 @@ class Recovery:
             present = (await self._replicator.read_barrier()).moves.get(copyset_id)
             if present is None or (present.move_id, present.step) != (move.move_id, move.step):
                 return False
+            if change is not MemberChange.PROMOTE:
+                await self._hear_last_two(copyset_id, subject)
         return await self._change(copyset_id, change, subject, heir, index)
+
+    async def _hear_last_two(self, copyset_id: int, leaving: bytes) -> None:
+        """Raises UnreachableError if one of the two voters that would stay has just died. Until the
+        move ends no tie is broken, so the copyset would stop, whereas three voters go on (R28).
+        """
+        voters = self._voters.get(copyset_id, ())
+        if len(voters) == 3 and leaving in voters:
+            staying = (store for store in voters if store != leaving)
+            for store in staying:  # an order that changes nothing, as in `_read_voters`
+                await self._ask(store, copyset_id, (MemberChange.ADD_LEARNER, store))
 
     async def _step(self, move: Move) -> bool:
         """Whether it got further."""

@@ -8,11 +8,13 @@ from harness.models.recovery import Setup
 from curve_py.errors import ConflictError
 from metaserver.domain.cluster import CompleteUpgrade
 from metaserver.domain.log_version import LOG_0_7
+from metaserver.domain.ports import MemberChange
 from metaserver.domain.ties import tie_pool_ids
 from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
 from metaserver.features.chunkservers.commands.maintenance import SetMaintenance
 from metaserver.features.pools.commands import UpdatePool
 from metaserver.features.pools.records import PoolSettings
+from metaserver.features.replicas.duties import Recovery
 from metaserver.features.replicas.records import MoveStep, Tie
 
 
@@ -153,3 +155,37 @@ async def test_planned_restarts_do_not_delay_a_vote(two):
         await asyncio.sleep(6)
         two.world.dead.clear()
         await until_whole(two, 2)
+
+
+async def test_no_voter_is_removed_beside_one_that_has_just_died(three):
+    """The leader may not know of the death yet, and two voters would be left without a majority."""
+    world, change_members, removed = three.world, three.world.change_members, []
+
+    async def die_at_the_first_order(address, store, copyset_id, change, *rest):
+        move = three.state.moves.get(copyset_id)
+        if move and not world.dead:
+            world.dead.add(min(world.groups[copyset_id].voters - {store, move.source}))
+        if change[0] is MemberChange.REMOVE and change[1] not in world.dead:
+            removed.append(copyset_id)
+        return await change_members(address, store, copyset_id, change, *rest)
+
+    world.change_members = die_at_the_first_order
+    await three.leader.submit(CompleteUpgrade(LOG_0_7))
+    await convert(three, 2, min_replicas=1)
+    await three.run_until(lambda: world.dead)
+    await until_whole(three, 2)
+    assert not removed
+
+
+async def test_no_promotion_is_announced_after_a_voter_has_died(two, monkeypatch):
+    """The heartbeats still show a leader. The announcement would forbid the tie-break."""
+    store = two.world.stores[0]
+
+    def keeps_up(*_):
+        two.world.dead.add(store)
+        return True
+
+    monkeypatch.setattr(Recovery, "_keeps_up", keeps_up)
+    await two.drain(store)
+    await two.run_until(lambda: two.world.dead)
+    await fail(two, store)
