@@ -19,7 +19,7 @@ from metaserver.features.replicas.records import Move, MoveReason, MoveStep, Tie
 def may_go_on(state: MetaState | Tables, asker: bytes, tie: Tie) -> bool:
     """Whether the asker is certain to have every write, and the other cannot commit without it."""
     copyset = state.copysets.get(tie.copyset_id)
-    if copyset is None or asker not in copyset.replicas:
+    if copyset is None or asker not in copyset.replicas or state.chunkservers[asker].is_removed:
         return False
     pool, move = state.pools[tie.copyset_id >> 32], state.moves.get(tie.copyset_id)
     is_unformed = not {asker, tie.other}.isdisjoint(pool.unformed_for(tie.copyset_id))

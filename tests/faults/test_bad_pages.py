@@ -7,6 +7,7 @@ import pytest
 from harness.cluster import RunningCluster
 from harness.faults import MIB
 from harness.programs import forking
+from harness.two_replicas import wait_until_whole
 from harness.wait import eventually
 
 from curve_py.errors import CurveError
@@ -17,11 +18,16 @@ CONTENT = [bytes([number + 1]) * 4096 + os.urandom(60 * 1024) for number in rang
 
 @pytest.fixture
 def stopped(module_directory, request):
-    """Three stopped chunkservers, whose maps have a page for each of four chunks."""
+    """Stopped chunkservers, whose maps have a page for each of four chunks. They are three, or
+    with the parameter "pair" two, of which either may go on alone.
+    """
     servers = RunningCluster(module_directory(request.node.name[-20:]), "64MiB")
+    is_pair = hasattr(request, "param")
     try:
-        servers.start(metaservers=1)
+        servers.start(*((3, 2) if is_pair else (1, 3)))
         with servers.connect() as cluster:
+            if is_pair:
+                cluster.update_pool("default", min_replicas=1, accept_risk=True)
             cluster.volumes().create("ledger", 4 * CHUNK)
             with cluster.volumes().open("ledger") as volume:
                 for chunk, data in enumerate(CONTENT):
@@ -118,3 +124,41 @@ def test_a_page_that_no_store_has_fails_its_reads_and_no_others(stopped):
         )
         volume.write(0, CONTENT[0])
         assert read_all(volume) == CONTENT
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("stopped", ["pair"], indirect=True)
+def test_two_replicas_heal_each_other(stopped):
+    for chunk, name in enumerate(stores(stopped)):
+        erase_page(stopped, name, chunk)
+    stopped.start()
+    with stopped.connect() as cluster, cluster.volumes().open("ledger") as volume:
+        assert read_all(volume) == CONTENT
+    wait_for_refills(stopped)
+    assert stopped.curve("volume", "check", "ledger")["differences"] == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("stopped", ["pair"], indirect=True)
+def test_the_survivor_of_two_gets_its_page_from_the_demoted_replica(stopped):
+    survivor, away = stores(stopped)
+    stopped.start()
+    with stopped.connect() as cluster, cluster.volumes().open("ledger") as volume:
+        wait_until_whole(cluster)
+        stopped.crash(away)
+        volume.write(CHUNK, CONTENT[1])
+        stopped.stop(survivor)
+        erase_page(stopped, survivor, 0)
+        stopped.launch(survivor)
+        assert volume.read(CHUNK, len(CONTENT[1])) == CONTENT[1]
+        absent = stopped.chunkserver(cluster, away).store_id
+        cluster.scrub(start=True, bytes_per_second=1 << 30)
+        eventually(
+            lambda: cluster.assess_loss(store_ids=[absent]).copyset_count,
+            "the demoted replica has the only copy of the page",
+            retry_on=CurveError,
+        )
+        stopped.launch(away)
+        assert read_all(volume) == CONTENT
+        wait_until_whole(cluster)
+    assert stopped.curve("volume", "check", "ledger")["differences"] == []

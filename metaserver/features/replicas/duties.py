@@ -318,7 +318,8 @@ class Recovery:
         can then do nothing after the move, however late it arrives (R28).
         """
         copyset_id, index, is_return = move.copyset_id, 0, move.reason is MoveReason.RETURN
-        may_tie = is_return or self._state.pools[copyset_id >> 32].breaks_ties
+        pool = self._state.pools[copyset_id >> 32]
+        may_tie = is_return or pool.breaks_ties or pool.has_doubts
         if may_tie and not (is_return and change is MemberChange.PROMOTE):
             if not await self._read_voters(copyset_id):
                 return False

@@ -18,7 +18,6 @@ from curve_py.base import clock
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import ChunkserverGateway, Survivor, UnreachableError, WriteOffStep
 from metaserver.domain.state import MetaState
-from metaserver.features.pools.records import Copyset
 from metaserver.features.replicas.commands import KeepReplica
 from metaserver.features.replicas.consent import fence_users, mark_losses
 from metaserver.features.replicas.records import FORCED_TERMS, WriteOff
@@ -30,6 +29,7 @@ _ORDERS_AT_ONCE = 64
 _ELECTION_SECONDS = 20.0  # then the survivors count as unable to elect each other
 _ELECTING = "it is being elected"
 NEEDS_CONSENT = "it may lose writes by now, so it needs --accept-loss"
+HALF_FILLED = "its last replica was in the middle of a backfill, and cannot lead"
 
 
 class ForcedElections:
@@ -95,7 +95,7 @@ class ForcedElections:
             voters = (found.get(store) for store in state.copysets[copyset_id].replicas)
             lacks_a_vote = any(each and each.why and not each.term for each in voters)  # no replica
             # Only KeepReplica makes the table name a demoted replica again (R28).
-            was_alone = _may_be_stale(state.copysets[copyset_id])
+            was_alone = state.copysets[copyset_id].may_be_stale
             alone = must_choose or is_late or lacks_a_vote or was_alone or bool(record.term)
             return await self._elect(record, found, alone)
         except UnreachableError as error:
@@ -103,7 +103,7 @@ class ForcedElections:
 
     def _former_members(self, record: WriteOff) -> list[bytes]:
         """A demoted replica that was given up for another may still have the most data (R28)."""
-        if record.lossless or not _may_be_stale(self._state.copysets[record.copyset_id]):
+        if record.lossless or not self._state.copysets[record.copyset_id].may_be_stale:
             return []
         heard = self._health.live()
         return [
@@ -135,8 +135,8 @@ class ForcedElections:
             chosen = leader or (record.keep if record.keep in filled else _best(filled))
         elif torn := self._torn_replicas(record, found):
             return (
-                "its last replica was being filled, and cannot lead. To begin again empty, remove "
-                f"the chunkserver {torn[0]} as lost, once its other replicas have moved"
+                f"{HALF_FILLED}. To begin again empty, remove the chunkserver {torn[0]} as lost, "
+                "once its other replicas have moved"
             )
         elif homes := self._empty_homes(record.copyset_id):
             chosen = homes[record.copyset_id % len(homes)]
@@ -153,7 +153,7 @@ class ForcedElections:
         """The addresses of demoted replicas whose return was cut short. They have nearly all the
         data, which a consent to lose the latest writes does not give up (R28).
         """
-        if not _may_be_stale(self._state.copysets[record.copyset_id]):
+        if not self._state.copysets[record.copyset_id].may_be_stale:
             return []
         stores = self._state.chunkservers
         return [stores[store].data_address for store, each in found.items() if each.last_index]
@@ -187,11 +187,6 @@ class ForcedElections:
             await self._gateway.join_copysets(address, chosen, [copyset_id], again=False)
         await self.order(copyset_id, chosen, WriteOffStep.LEAD_ALONE)
         return _ELECTING
-
-
-def _may_be_stale(copyset: Copyset) -> bool:
-    """Whether one of its replicas may have gone on without another (R28)."""
-    return copyset.alone_since_ms != 0 or copyset.doubted
 
 
 def _may_lose(

@@ -19,7 +19,7 @@ from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
 from metaserver.features.chunkservers.convert import chunkserver_message, count_assigned
 from metaserver.features.replicas.commands import WriteOffMembers
 from metaserver.features.replicas.consent import fence_users, loss_message, mark_losses, submit_all
-from metaserver.features.replicas.forced_elections import NEEDS_CONSENT
+from metaserver.features.replicas.forced_elections import HALF_FILLED, NEEDS_CONSENT
 from metaserver.features.replicas.write_offs import WriteOffs
 from metaserver.service.losses import Evidence, Standing
 
@@ -158,10 +158,12 @@ class LossCalls(Calls):
 
     def _lost_majority(self, evidence: Evidence, copyset_id: int) -> pb.LostMajority:
         copyset = self._state.copysets[copyset_id]
+        left = self._write_offs.survivors(copyset_id)
+        is_torn = {evidence.standing(copyset, each) for each in left} == {Standing.FILLING}
         return pb.LostMajority(
             copyset_id=copyset_id,
             lost_store_ids=sorted(evidence.members(copyset, Standing.GONE, Standing.DAMAGED)),
-            left_store_ids=self._write_offs.survivors(copyset_id),
+            left_store_ids=left,
             under_way=copyset_id in self._state.write_offs,
-            waits_for=self._write_offs.waits.get(copyset_id, ""),
+            waits_for=self._write_offs.waits.get(copyset_id, HALF_FILLED if is_torn else ""),
         )

@@ -130,8 +130,9 @@ class MetadataRestore:
                     order, numbers, was_empty_allowed
                 )
                 await self._check_keyring(survey)
+                lacks_copy = later is None and all(each.kind != "copy_used" for each in origin)
                 differences = await asyncio.to_thread(
-                    reconcile, state, survey, numbers, order.stated, log_version, later
+                    reconcile, state, survey, numbers, order.stated, log_version, later, lacks_copy
                 )
                 _check(order, differences)
                 if fenced is None:

@@ -33,8 +33,10 @@ _NO_ADDRESS = "127.0.0.1:1"  # a volume map needs one for each member; registrat
 class CopysetReconciler:
     """Changes the state in place, once."""
 
-    def __init__(self, state: MetaState, survey: Survey, at_ms: int) -> None:
+    def __init__(self, state: MetaState, survey: Survey, at_ms: int, lacks_copy: bool) -> None:
+        """With `lacks_copy`, the cluster may have had a later version of the log than the state."""
         self._state, self._survey, self._at_ms = state, survey, at_ms
+        self._knew_ties = lacks_copy or state.log_version >= LOG_0_7
         self._old_moves, state.moves = state.moves, {}
         self.unread: set[int] = set()  # copysets that may have data, and could not be asked
 
@@ -130,6 +132,8 @@ class CopysetReconciler:
             yield Difference("replica_count_raised", pool.name, text)
         yield from self._reconcile_copysets(pool, ids, is_changing)
         pool = replace(pool, has_doubts=any(self._state.copysets[i].doubted for i in ids))
+        if pool.has_doubts:
+            self._state.raise_log_version(LOG_0_7)
         if known is None:
             pool = replace(pool, failure_domain=self._widest_domain(pool))
             text = f"A pool with {count} copysets was created. Its name is now '{pool.name}'."
@@ -272,7 +276,7 @@ class CopysetReconciler:
 
     def _may_break_ties(self, pool: Pool, ids: range) -> bool:
         """The backup may be older than the pool's setting, and than its count of two (R28)."""
-        if self._state.log_version < LOG_0_7:
+        if not self._knew_ties:
             return False
         return pool.replica_count <= 2 or sum(map(self._looks_like_pair, ids)) > len(ids) // 2
 

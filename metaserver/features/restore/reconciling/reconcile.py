@@ -60,12 +60,13 @@ def reconcile(
     stated: Stated,
     backup_log_version: int,
     later: LaterOwners | None = None,
+    lacks_copy: bool = False,
 ) -> list[Difference]:
     """Changes `state`, the backup, in place. Raises RefusedError, after which it is useless.
 
     The result is valid only if every fence in the survey is `numbers.fence`. With an earlier
     survey, it is a preview. `backup_log_version` is the backup's own, whereas `state` may have got
-    a later one from the stores' copy.
+    a later one from the stores' copy. With `lacks_copy`, no such copy was readable.
     """
     if state.chunkservers and not state.chunkservers.keys() & survey.stores.keys():
         raise RefusedError(
@@ -85,7 +86,7 @@ def reconcile(
     state.remembered.clear()
     state.remembered_order.clear()
     _agree(state, survey)
-    copysets = CopysetReconciler(state, survey, numbers.at_ms)
+    copysets = CopysetReconciler(state, survey, numbers.at_ms, lacks_copy)
     differences = list(copysets.run())
     if later:
         differences += take_later_owners(state, survey, later, numbers.at_ms)

@@ -118,11 +118,17 @@ class Scene:
             stores[store] = SeenStore(self.backup.chunkservers[store], replicas, 0, self.features)
         return Survey(stores, {i: replace(each) for i, each in self.contents.items()})
 
-    def restored(self, at_ms=NOW_MS, **stated):
+    def restored(self, at_ms=NOW_MS, lacks_copy=False, **stated):
         """The state as the log delivers it, and the kinds of the differences."""
         state, seeded = restore([dump(self.backup)]), MetaState()
         differences = reconcile(
-            state, self.survey(), Numbers(at_ms), Stated(**stated), state.log_version
+            state,
+            self.survey(),
+            Numbers(at_ms),
+            Stated(**stated),
+            state.log_version,
+            None,
+            lacks_copy,
         )
         for command in commands_of(state):
             machine.apply(seeded, encode_command(command))

@@ -9,10 +9,11 @@ from unit.metaserver.restore.scene import COUNT, FIRST, NOW_MS, A, B, C, D, Scen
 
 from curve_py.proto import common_pb2 as pb
 from metaserver.domain import machine, ties
-from metaserver.domain.log_version import LOG_0_7
+from metaserver.domain.log_version import LOG_0_6, LOG_0_7
 from metaserver.domain.ports import ChangeOutcome
 from metaserver.domain.results import Refusal
 from metaserver.domain.survey import SeenReplica, SeenStore, Survey
+from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
 from metaserver.features.pools.records import PoolSettings
 from metaserver.features.replicas.commands import StartMove
 from metaserver.features.replicas.doubts import Doubts
@@ -37,10 +38,10 @@ BACKUPS = {
 class Pair(Scene):
     """All copysets have the same replicas."""
 
-    def __init__(self, backup, seen, down=()):
+    def __init__(self, backup, seen, down=(), log_version=LOG_0_7):
         super().__init__()
         count, least, table = backup
-        self.backup.raise_log_version(LOG_0_7)
+        self.backup.raise_log_version(log_version)
         pool, settings = self.backup.pools[1], PoolSettings(min_replicas=least)
         self.backup.pools[1] = replace(pool, replica_count=count, settings=settings, unformed=())
         for i, copyset in self.backup.copysets.items():
@@ -114,6 +115,21 @@ def test_a_pool_that_has_got_a_third_replica_breaks_no_ties():
     seen = {A: SeenReplica(2, voters=(A, B, C)), B: VOTER, C: VOTER}
     state, _ = Pair(BACKUPS["both"], seen).restored()
     assert (state.pools[1].replica_count, ties.tie_pool_ids(state)) == (3, [])
+
+
+@pytest.mark.parametrize("lacks_copy", [False, True])
+def test_only_a_copy_on_the_stores_shows_that_the_cluster_was_too_old_for_ties(lacks_copy):
+    pair = Pair(BACKUPS["before the setting"], {B: VOTER}, down=[A], log_version=LOG_0_6)
+    state, _ = pair.restored(lacks_copy=lacks_copy)
+    assert state.copysets[FIRST].doubted == lacks_copy
+    assert state.log_version == (LOG_0_7 if lacks_copy else LOG_0_6)
+
+
+def test_a_store_that_was_removed_as_lost_breaks_no_tie():
+    state = Pair(BACKUPS["both"], BOTH).backup
+    assert ties.may_go_on(state, A, Tie(FIRST, 2, B))
+    machine.execute(state, RemoveChunkserver(b"", A, lost=True))
+    assert not ties.may_go_on(state, A, Tie(FIRST, 2, B))
 
 
 class Leader:
