@@ -131,9 +131,14 @@ class Truth:
         members, moves = set(servers.members()), client.tasks().running
         pool_names = {pool.id: pool.name for pool in self.world.pools}
         found: dict[str, list[list[set[Machine]]]] = {name: [] for name in pool_names.values()}
+        # Reverted metaservers may have forgotten that one of two replicas has gone on alone.
+        forget = any(Defect.REVERTED in each.defects for each in servers.members(METASERVER))
+        tied = {pool.id for pool in self.world.pools if pool.breaks_ties and forget}
         for copyset in client.copysets():
             listed = {servers[each.data_address] for each in copyset.replicas}
             possible = [listed, listed & members]
+            if copyset.copyset_id >> 32 in tied:
+                possible += [{each} for each in listed]
             for move in (each for each in moves if each.copyset == copyset.name):
                 ends = filter(None, (move.source_address, move.target_address))
                 possible += [listed - {servers[each]} for each in ends]
