@@ -13,7 +13,7 @@ from dataclasses import replace
 from metaserver.domain.state import MetaState
 from metaserver.domain.tables import Tables
 from metaserver.features.pools.records import Copyset, Pool
-from metaserver.features.replicas.records import Move, MoveReason, MoveStep, Tie
+from metaserver.features.replicas.records import FORCED_TERMS, Move, MoveReason, MoveStep, Tie
 
 
 def may_go_on(state: MetaState | Tables, asker: bytes, tie: Tie) -> bool:
@@ -89,6 +89,21 @@ def await_return(state: MetaState, copyset_id: int, learner: bytes, since_ms: in
         step=MoveStep.FILL,
         listed=True,
     )
+
+
+def note_term(state: MetaState, earlier: int, term: int) -> None:
+    """Doubts the pairs after a forced election of the metaservers, such as a rescue. Their log may
+    have lost its end, and with it that a replica has gone on alone. Each applies this at the same
+    entry.
+    """
+    if term < earlier + FORCED_TERMS:
+        return
+    for pool in map(state.pools.__getitem__, tie_pool_ids(state)):
+        pairs = [each for each in state.copysets_of(pool) if len(each.replicas) <= 2]
+        for copyset in pairs:
+            state.copysets[copyset.copyset_id] = replace(copyset, doubted=True)
+        state.pools[pool.pool_id] = replace(pool, has_doubts=True)
+        state.changes.topology = True
 
 
 def awaits_word(state: MetaState, copyset: Copyset) -> bool:

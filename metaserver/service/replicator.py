@@ -37,7 +37,7 @@ from curve_py.errors import (
 )
 from curve_py.proto.common_pb2 import DiskFault
 from curve_py.service.native_events import NativeEvents
-from metaserver.domain import machine
+from metaserver.domain import machine, ties
 from metaserver.domain.cluster import CompleteUpgrade
 from metaserver.domain.codec import CodecError, encode_command
 from metaserver.domain.command import Command, Outcome
@@ -390,6 +390,7 @@ class Replicator:
             )
         result: object = None
         last_event = self.state.events.last
+        ties.note_term(self.state, self.applied_term, entry.term)
         if entry.command:
             try:
                 result = machine.apply(self.state, entry.command)

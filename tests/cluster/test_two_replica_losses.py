@@ -1,6 +1,8 @@
 """One of two replicas goes on alone, and then it is lost, or all metaservers are (R28)."""
 
 import os
+import shutil
+import time
 
 import pytest
 import zstandard
@@ -214,6 +216,27 @@ def test_a_restore_without_the_survivor_waits_for_it(site, tmp_path):
         eventually(lambda: not has_doubts(admin), "the end of the doubts")
         site.crash(A)
         assert read(admin) == NEW
+
+
+def test_a_rescued_metaserver_that_missed_the_tie_lets_no_stale_replica_lead(site):
+    absent, *witnesses = (each.name for each in site.description.metaservers)
+    site.launch(B)
+    with site.connect() as admin:
+        wait_until_whole(admin)
+        site.caught_up()
+        site.crash(B, absent)
+        write(admin, OLD)
+    site.crash(A, *witnesses)
+    site.launch(absent, B)
+    for name in witnesses:
+        shutil.rmtree(site.local.directory.data_dir(name))
+        site.spawn(name, "--rescue")
+    with site.connect() as admin:
+        await_state(site, admin, B, "up")
+        survivor = await_state(site, admin, A, "down")
+        time.sleep(3)  # B asks twice a second
+        assert not any(each.leader_address for each in admin.copysets())
+        assert "--accept-loss" in site.run("chunkserver", "remove", survivor, "--lost").stderr
 
 
 def has_doubts(admin):

@@ -130,7 +130,9 @@ class Copyset:
     preference_told: bool = True  # its configuration has `preferred_leader`
     pinned: bool = False  # that replica is near to the clients, so the balancer leaves it alone
     alone_since_ms: int = 0  # not 0: a tie-break has left it one replica at this time (R28)
-    doubted: bool = False  # after a restore of the metadata, either of two replicas may be stale
+    doubted: bool = (
+        False  # after a restore or rescue of the metadata, either of two replicas may be stale
+    )
 
     @property
     def may_be_stale(self) -> bool:
