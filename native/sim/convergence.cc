@@ -87,6 +87,10 @@ void Convergence::run() {
     ++verdict_.counts["consents_awaited"];
     return check_registers();
   }
+  if (verdict_.last_copy_lost_a_page) {  // the other replica has returned, and sectors are gone
+    ++verdict_.counts["last_pages_lost"];
+    return check_registers();
+  }
   drain();
   if (snapshots_) settle();  // so that the final reads see what the last merges have done
   read_all();

@@ -25,7 +25,8 @@ void FencingChecker::failed(uint64_t write, Code code, uint64_t now_ns, bool sen
   const bool fenced = code == Code::kFenced || code == Code::kNoVolume;
   const bool expected = (fenced && fence_expected_) || (code == Code::kNoSpace && write != 0) ||
                         (code == Code::kNotLoaded && failed_loads_expected_) ||
-                        (code == Code::kShuttingDown && end_expected_);
+                        (code == Code::kShuttingDown && end_expected_) ||
+                        verdict_.is_expected_loss(code);
   if (!expected) verdict_.fail("I/O does not fail", name_ + ": " + std::string(code_name(code)));
   refused_ |= fenced;
   // The first copyset's refusal ends everything this client has in flight; where the fence has not

@@ -112,7 +112,8 @@ void SnapshotReader::finished(Request& request) {
     checker_.listed(snapshot_, request.base, request.range, request.answer);
   } else if (code == Code::kNotLoaded) {
     if (std::exchange(request.sweeps, false)) sweep_.push_back(request.part);
-  } else if (snapshot_.state != Snapshot::State::kDoomed && !base_is_gone) {
+  } else if (snapshot_.state != Snapshot::State::kDoomed && !base_is_gone &&
+             !verdict_.is_expected_loss(code)) {
     verdict_.fail("I/O does not fail",
                   "snapshot " + std::to_string(snapshot_.id) + ": " + std::string(code_name(code)));
   }

@@ -142,8 +142,9 @@ RunResult run_spine(const RunOptions& options) {
                 snapshots.get())
         .run();
   }
-  const bool waits = ties && ties->awaits_consent();
-  if (!verdict.failed() && !waits && !plan.load.small_stores && random.split("loses").chance(0.25))
+  const bool has_ended = ties && (ties->awaits_consent() || verdict.last_copy_lost_a_page);
+  if (!verdict.failed() && !has_ended && !plan.load.small_stores &&
+      random.split("loses").chance(0.25))
     check_lost_sectors(world, verdict, shape, stores, director, random.split("losses"));
   world.end();
   return result_of(world, verdict);

@@ -57,7 +57,17 @@ void TieDirector::watch() {
   for (size_t index = 0; index < rows_.size(); ++index) {
     if (leader_of(index) || !healing_) rows_[index].led_at_ns = world_.now_ns();
     check_table(index);
+    verdict_.last_copy_lost_a_page |= fills_without_a_page(index);
   }
+}
+
+// A peer that catches up from the log supplies the page, so only a backfill makes this a loss.
+bool TieDirector::fills_without_a_page(size_t index) {
+  const Row& row = rows_[index];
+  if (row.replicas.size() != 1) return false;
+  replica::ReplicaGroup* group = stores_.replica(row.replicas[0], index);
+  return group && group->raft().fills_somebody() &&
+         stores_.running(row.replicas[0])->server().has_lost_pages(stores_.copyset_id(index));
 }
 
 void TieDirector::check_table(size_t index) {

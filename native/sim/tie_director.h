@@ -53,6 +53,7 @@ class TieDirector {
   void beat(size_t store);
   void watch();
   void check_table(size_t index);
+  bool fills_without_a_page(size_t index);
   bool may_go_on(const Row& row, size_t asker, size_t other) const;
   void ask(size_t asker, const copyset::Tie& tie);
 

@@ -24,6 +24,9 @@ class Verdict {
   World& world() { return world_; }
   bool failed() const { return failed_; }
   const std::string& failure() const { return failure_; }
+  // Reads may fail with EIO once the only current copy has lost a page of its map (R25).
+  bool is_expected_loss(Code code) const { return code == Code::kCorrupt && last_copy_lost_a_page; }
+  bool last_copy_lost_a_page = false;
   std::map<std::string, uint64_t> counts;  // printed, summed over seeds
 
  private:

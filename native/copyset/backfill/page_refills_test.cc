@@ -116,6 +116,34 @@ TEST_F(BadPages, WaitByNameForTheOnlyStoreThatHasThemAndHoldUpAMerge) {
   EXPECT_EQ(leader().status(false).unreadable.sectors, 0u);
 }
 
+struct BadPageOfASurvivor : BadPages {
+  BadPageOfASurvivor() { count = replicas = 2; }
+};
+
+TEST_F(BadPageOfASurvivor, DoesNotKeepTheOtherReplicaFromReturning) {
+  start();
+  write_pages();
+  save();
+  const StoreId other = servers[1]->store_id();
+  kill_server(1);
+  servers[0]->set_tie_pools({kPool});
+  wait(kSecond);
+  const Tie tie{copyset(), servers[0]->replica().find(copyset())->raft().term(), other};
+  run_until([] {}, [&] { return !servers[0]->break_ties({&tie, 1}).empty(); });
+  write_pages();
+  for (int i = 0; i < 2; ++i) checkpoint(0);
+  stop_server(0);
+  erase(0, 0);
+  start_again({0, 1});
+  const MemberOrder back{copyset(), MemberChange::kPromote, other};
+  bool has_returned = false;
+  for (int tries = 0; tries < 300 && !has_returned; ++tries, wait(100 * kMillisecond))
+    has_returned = leader_of(copyset()) >= 0 && order(leader_of(copyset()), back).applied;
+  ASSERT_TRUE(has_returned);
+  EXPECT_NE(sum(&ServerCounters::syncs_started), 0u);
+  expect_only_page_0_lost();
+}
+
 struct BadPageOfAFollower : BadPages {
   void stop_follower() {
     start();

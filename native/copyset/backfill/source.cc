@@ -37,6 +37,26 @@ uint32_t pack(SectorRead& read, uint16_t mask) {
   return packed;
 }
 
+bool is_in_lost_page(const Store& store, const SyncRequestBody& body) {
+  return store.chunks.is_lost({body.copyset, {body.volume, body.chunk}, page_of(body.block)});
+}
+
+// If a sole voter's only peer is the target, each would wait for the other for ever (R24).
+bool may_be_refilled_first(const Copyset& copyset) {
+  const raft::Config& config = copyset.raft().config();
+  return config.count != 2 || raft::voters_in(config) != 1 ||
+         CURVE_MUTANT("liveness_lost_page_stops_the_return");
+}
+
+// The target stores these sectors as unreadable, like those of a page that is given up.
+void fill_as_lost(SectorRead& read, uint16_t mask) {
+  for (; mask != 0; mask &= mask - 1) {
+    const auto slot = static_cast<uint32_t>(std::countr_zero(mask));
+    std::memset(read.slot(slot), 0, kSectorBytes);
+    read.crcs[slot] = ~base::crc32c_zero_sector();
+  }
+}
+
 }  // namespace
 
 BackfillSource::BackfillSource(const Store& store, const Copysets& copysets, SectorReader& reader,
@@ -112,7 +132,7 @@ void BackfillSource::on_request(const StoreId& peer, wire::Connection* connectio
         return refuse(connection, kind, body.copyset, Code::kBusy, frame.tag);
       return pages(peer, connection, *copyset, body, frame.tag);
     case SyncKind::kBlock:
-      if (store_.chunks.is_lost({body.copyset, {body.volume, body.chunk}, page_of(body.block)}))
+      if (is_in_lost_page(store_, body) && may_be_refilled_first(*copyset))
         return refuse(connection, kind, body.copyset, Code::kBusy, frame.tag);
       return block(peer, *copyset, body, frame.tag);
   }
@@ -387,7 +407,13 @@ void BackfillSource::block(const StoreId& peer, Copyset& copyset, const SyncRequ
   };
   const uint32_t first = body.block * kSectorsPerBlock;
   if (!copyset.is_dropped(body.volume)) {
-    const chunkstore::Coverage has = coverage_of(store_, copyset, read.chunk, body.block);
+    const bool is_lost = is_in_lost_page(store_, body);
+    const chunkstore::Coverage has = is_lost ? copyset.overlay.cover(read.chunk, body.block, {})
+                                             : coverage_of(store_, copyset, read.chunk, body.block);
+    if (is_lost) {
+      const auto at_most = copyset.overlay.cover(read.chunk, body.block, {.data = UINT16_MAX});
+      block.lost = at_most.data & ~has.data & block.sectors;
+    }
     block.written = has.data & block.sectors;
     if (!CURVE_MUTANT("r15_backfill_without_holes")) block.holes = has.holes & block.sectors;
   }
@@ -445,11 +471,13 @@ void BackfillSource::send_block(BlockRead& block) {
     reply.volume = read.chunk.volume;
     reply.chunk = read.chunk.chunk;
     reply.block = block.block;
-    reply.written = block.written;
+    fill_as_lost(read, block.lost);
+    reply.term |= block.lost;
+    reply.written = block.written | block.lost;
     reply.index = read.copyset->applied;  // no sector is newer than this
     reply.flags = flags_of(block);
     reply.count = block.sectors | uint32_t{block.holes} << 16;
-    const uint32_t sectors = pack(read, block.written);
+    const uint32_t sectors = pack(read, reply.written);
     connection->send(wire::FrameType::kSyncReply, block.tag, wire::body_bytes(reply),
                      std::as_bytes(std::span(read.crcs)), read.buffer, 0, sectors * kSectorBytes);
   }

@@ -47,6 +47,7 @@ class BackfillSource {
     uint64_t tag = 0;
     uint16_t block = 0, written = 0, holes = 0;
     uint16_t sectors = UINT16_MAX;  // of which the reply speaks
+    uint16_t lost = 0;              // with their page, and not written since
     bool for_lost_page = false;
     SectorRead read;
   };
