@@ -152,6 +152,6 @@ def test_two_replicas_are_measured() -> None:
     sizes = ("--runs=1", "--seconds=1", "--copysets=16", "--volume-size=128MiB", "--through=nbd")
     figures = benchmark_report("two-replicas", *sizes, seconds=600)["figures"]
     values = {each["name"]: each["value"] for each in figures}
-    assert len(values) == 5
+    assert len(values) == 6
     assert all(value > 0 for value in values.values())
     assert 1 <= values["copied_long"] <= 3

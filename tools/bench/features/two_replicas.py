@@ -38,6 +38,7 @@ _PAUSE = Target("pause", "pause after a storage host's death", "s", must=3, goal
 _PAUSE_WITH_LEADER = Target(
     "pause_with_leader", "the same, with the metaservers' leader", "s", must=5, goal=3
 )
+_RETURN = Target("return", "from its start until it votes in every copyset", "s")
 _COPIED = (  # with the share of the volume that changes; the first fits into the survivor's WAL
     (Target("copied_short", "copied after a short absence, per change", must=3, goal=1.5), 1 / 64),
     (Target("copied_long", "copied after a long absence, per change", must=3, goal=1.5), 1 / 4),
@@ -48,7 +49,7 @@ _WRITERS, _SLOTS_PER_COPYSET = 16, 4
 _SPREAD_BYTES = 1 << 40  # a thin volume that reaches every copyset
 _STORE_BYTES_MIN = 2 << 30
 _WARM_SECONDS, _AFTER_KILL_SECONDS = 1.0, 8.0
-_RETURN_SECONDS = 600.0
+_RETURN_SECONDS, _LEADERS_SECONDS = 600.0, 10.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +63,7 @@ class TwoReplicas:
     def pauses(self, copysets: int) -> Iterator[Figure]:
         """Each run has a new cluster, because a store that fails often gets its vote back late."""
         runs: dict[Target, list[float]] = {_PAUSE: [], _PAUSE_WITH_LEADER: []}
+        returns = []
         for number in range(self.options.runs):
             with self._cluster(2, copysets) as local, _spread_load(local, copysets) as load:
                 for turn, (target, seconds) in enumerate(runs.items()):
@@ -69,9 +71,12 @@ class TwoReplicas:
                     metaserver = _metaserver(local, leads=target is _PAUSE_WITH_LEADER)
                     seconds.append(load.pause_after_killing(chunkserver, metaserver))
                     self.options.observer.note(f"{target.title}: {seconds[-1]:.2f} s")
-                    _bring_back(local)
+                    if not turn:
+                        returns.append(_bring_back(local))
+                        self.options.observer.note(f"{_RETURN.title}: {returns[-1]:.0f} s")
         for target, seconds in runs.items():
             yield target.judge(median(seconds), runs=seconds)
+        yield _RETURN.judge(median(returns), runs=returns)
 
     def copies(self) -> Iterator[Figure]:
         for target, share in _COPIED:
@@ -175,18 +180,21 @@ def _metaserver(local: LocalCluster, *, leads: bool) -> str:
     return next(each.name for each in servers if (each.grpc_address == leader) == leads)
 
 
-def _bring_back(local: LocalCluster) -> None:
-    """Starts what does not run, and waits until every copyset has two voters again."""
+def _bring_back(local: LocalCluster) -> float:
+    """Starts what does not run. Returns the seconds until every copyset has two voters again."""
+    started = time.monotonic()
     local.start_missing(local.directory.load())
     with Cluster.connect(local.directory.path) as cluster:
 
         def is_whole() -> bool:
             return not cluster.client.call("ListTasks", pb.ListTasksRequest()).running
 
-        if not clock.poll(is_whole, _RETURN_SECONDS, 0.5):
+        if not clock.poll(is_whole, _RETURN_SECONDS, 1.0):
             raise CurveTimeoutError(f"A replica has not returned within {_RETURN_SECONDS:g} s.")
+        seconds = time.monotonic() - started
         wait_caught_up(cluster.client, reports=1)
-        wait_preferred_leaders(cluster.client, _RETURN_SECONDS)
+        wait_preferred_leaders(cluster.client, _LEADERS_SECONDS)
+    return seconds
 
 
 def _sent_bytes(local: LocalCluster, name: str) -> int:
