@@ -117,6 +117,8 @@ cdef extern from "native/export/volume_node.h" namespace "curve::exports" nogil:
         NbdStats nbd_stats(uint64_t server)
         Outcome nvme_put(const SubsystemConfig& config)
         Outcome nvme_activate(const string& nqn, uint64_t volume)
+        void nvme_suspend(uint64_t volume)
+        void nvme_deactivate(const string& nqn)
         void nvme_remove(const string& nqn)
         vector[SubsystemStatus] nvme_status()
         TargetStats nvme_stats()
@@ -521,6 +523,19 @@ cdef class VolumeNode:
         with nogil:
             outcome = node.nvme_activate(nqn, volume)
         _raise(outcome)
+
+    def nvme_suspend(self, uint64_t volume):
+        """Takes the volume from its subsystems, whose hosts stay connected and hold their I/O."""
+        cdef CVolumeNode* node = self._open()
+        with nogil:
+            node.nvme_suspend(volume)
+
+    def nvme_deactivate(self, str uuid):
+        """Disconnects the hosts of a subsystem that is active or suspended."""
+        cdef CVolumeNode* node = self._open()
+        cdef string nqn = subsystem_nqn(uuid).encode()
+        with nogil:
+            node.nvme_deactivate(nqn)
 
     def nvme_remove(self, str uuid):
         cdef CVolumeNode* node = self._open()

@@ -477,6 +477,18 @@ Outcome VolumeNode::nvme_activate(const std::string& nqn, uint64_t volume) {
   return out;
 }
 
+void VolumeNode::nvme_suspend(uint64_t volume) {
+  Shard& shard = state_->first();
+  shard.wait([&] {
+    if (auto* open = shard.find(volume)) shard.target->suspend(*open);
+  });
+}
+
+void VolumeNode::nvme_deactivate(const std::string& nqn) {
+  Shard& shard = state_->first();
+  shard.wait([&] { shard.target->deactivate(nqn); });
+}
+
 void VolumeNode::nvme_remove(const std::string& nqn) {
   Shard& shard = state_->first();
   shard.wait([&] { shard.target->remove(nqn); });

@@ -82,6 +82,8 @@ class VolumeNode {
   Result<io::Address> nvme_listen(const std::string& address, bool knows_all_subsystems);
   Outcome nvme_put(const nvme::SubsystemConfig& config);
   Outcome nvme_activate(const std::string& nqn, uint64_t volume);
+  void nvme_suspend(uint64_t volume);
+  void nvme_deactivate(const std::string& nqn);
   void nvme_remove(const std::string& nqn);
   std::vector<nvme::SubsystemStatus> nvme_status() const;
   nvme::TargetStats nvme_stats() const;

@@ -125,6 +125,7 @@ Status Namespace::status_of(Code code) const {
 
 // Submits the command's next range. Only Dataset Management has more than one.
 void Namespace::submit(Command* command) {
+  if (!device_) return finish(command, status_of(Code::kFenced));
   const SubmissionEntry& entry = command->entry;
   const BlockRange range = range_of(*command, command->next_range++);
   client::IoRequest& request = command->request;
@@ -155,7 +156,8 @@ void Namespace::on_done(Command* command) {
     }
     return command->connection->release(command);
   }
-  const Code code = command->request.code;
+  Code code = command->request.code;
+  if (code != Code::kOk && !device_) code = Code::kFenced;  // the host sends it again
   if (code == Code::kOk && command->next_range < range_count(command->entry))
     return submit(command);
   if (code == Code::kFenced && !std::exchange(is_fenced_, true)) ++state_changes_;

@@ -78,7 +78,7 @@ void Queue::connect(Command* command) {
   if (entries < 2 || entries > kQueueEntriesMax)
     return reject(Status::kInvalidParameters, kQueueSizeAt, "a queue has 2 to 128 entries");
   if (id_ > kIoQueuesMax)
-    return reject(Status::kInvalidParameters, kQueueIdAt, "a controller has at most 32 I/O queues");
+    return reject(Status::kInvalidParameters, kQueueIdAt, "a controller has at most 8 I/O queues");
   if (host_nqn_.empty())
     return reject(Status::kInvalidParameters, kInData | kHostNqnAt, "the host's NQN is malformed");
   subsystem_ = port_.find(subsystem_nqn_);

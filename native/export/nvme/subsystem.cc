@@ -47,17 +47,28 @@ SubsystemStatus Subsystem::status() {
     if (const Rivalry rivalry = rivalry_of(*each); rivalry.replacements >= kRivalReplacementsMin)
       status.rivals.push_back({each->host().nqn, each->host().ip, rivalry.other_ip});
     const uint64_t at_ns = each->misdirected_at_ns();
-    if (at_ns && !device() && loop_.now_ns() - at_ns < kRecentNs)
+    if (at_ns && !device() && !is_suspended_ && loop_.now_ns() - at_ns < kRecentNs)
       status.misdirected_hosts.push_back(each->host().nqn);
   }
   return status;
 }
 
 void Subsystem::set_device(client::BlockDevice* device) {
+  if (std::exchange(is_suspended_, false) && !device) disconnect_all();
   if (device == namespace_.device()) return;
   if (namespace_.device() && !CURVE_MUTANT("r12_nvme_controller_outlives_attachment"))
     disconnect_all();
-  // The other hosts know that this path was inaccessible, and have sent no write to it.
+  change_device(device);
+}
+
+void Subsystem::suspend() {
+  if (!namespace_.device()) return;
+  is_suspended_ = true;
+  change_device(nullptr);
+}
+
+void Subsystem::change_device(client::BlockDevice* device) {
+  // The other hosts hold their I/O while this path is inaccessible.
   close_controllers([](const Controller& each) { return each.ignores_ana(); });
   namespace_.set_device(device);
   raise(kAnaChanged);

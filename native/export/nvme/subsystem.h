@@ -4,8 +4,9 @@
 // A write that a host has given up can wait in a socket for any time. Two invariants keep it from
 // overwriting later data (docs/decisions/0022-nvme-multipath.md):
 // - R13: a host has one admitted controller. The older one is closed before a newer one can do I/O.
-// - R12: a controller does I/O on one device, which is one attachment. The fence that ends that
-//   attachment therefore also covers all that the controller has yet to receive.
+// - R12: a controller ends with its device, which is one attachment. The fence that ends that
+//   attachment therefore also covers all that the controller has yet to receive. Only a suspension
+//   carries a controller over to the next device, and only if no other path was active in between.
 // Thread: the loop's; nothing blocks.
 #pragma once
 
@@ -30,6 +31,7 @@ class Subsystem {
   const client::BlockDevice* device() const { return namespace_.device(); }
   void set_device(client::BlockDevice* device);  // null for none
   void announce_size();                          // if it has changed
+  void suspend();  // gives up the device, but keeps the controllers that follow ANA
   void raise(Event event);
 
   std::shared_ptr<Controller> add_controller(Host host, Connection& admin_queue);
@@ -38,6 +40,7 @@ class Subsystem {
   void disconnect_all();
 
  private:
+  void change_device(client::BlockDevice* device);
   Rivalry rivalry_of(const Controller& controller) const;
   void close_controllers(const std::function<bool(const Controller&)>& is_meant,
                          const char* problem = nullptr);
@@ -49,6 +52,7 @@ class Subsystem {
   uint64_t announced_bytes_;
   base::List<Controller> controllers_;  // their queues own them
   uint16_t next_controller_index_ = 0;
+  bool is_suspended_ = false;
 };
 
 }  // namespace curve::exports::nvme

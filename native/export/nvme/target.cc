@@ -118,6 +118,17 @@ void Target::deactivate(const client::BlockDevice& device) {
   }
 }
 
+void Target::suspend(const client::BlockDevice& device) {
+  for (const auto& [nqn, subsystem] : state_->subsystems) {
+    if (subsystem->device() == &device) subsystem->suspend();
+  }
+}
+
+void Target::deactivate(const std::string& nqn) {
+  const auto at = state_->subsystems.find(nqn);
+  if (at != state_->subsystems.end()) state_->set_device(*at->second, nullptr);
+}
+
 void Target::announce_size(const client::BlockDevice& device) {
   for (const auto& [nqn, subsystem] : state_->subsystems) {
     if (subsystem->device() == &device) subsystem->announce_size();

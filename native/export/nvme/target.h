@@ -36,6 +36,11 @@ class Target {
   Outcome activate(const std::string& nqn, client::BlockDevice& device);
   // The device gets no further request. It must still give back those that it has.
   void deactivate(const client::BlockDevice& device);
+  // The same, but hosts that follow ANA stay connected to the subsystem, and hold their I/O. The
+  // caller may activate it again once the device has given back its requests, provided that no
+  // other path has been active and no host was removed and admitted again unseen (R12).
+  void suspend(const client::BlockDevice& device);
+  void deactivate(const std::string& nqn);  // also ends a suspension, by disconnecting the hosts
   void announce_size(const client::BlockDevice& device);  // after it may have grown
 
   std::vector<SubsystemStatus> status() const;

@@ -149,6 +149,58 @@ TEST_F(Nvme, ALateWriteDoesNotReachTheNextAttachment) {
   EXPECT_EQ(device.submitted, 0u);
 }
 
+TEST_F(Nvme, ASuspensionKeepsOnlyHostsThatFollowAna) {
+  TestHost host(loop, address), unaware(loop, address, "nqn.2026-01.org.example:other");
+  EXPECT_EQ(host.ana_state(), kOptimized);
+  device.hold = true;
+  device.fail = Code::kIo;  // as when its client is closed
+  host.io.write();
+  loop.run_for(kSettleNs);
+  target.suspend(device);
+  device.let_go();
+  EXPECT_EQ(host.io.finish(), Status::kAnaInaccessible);
+  EXPECT_EQ(host.ana_state(), kInaccessible);
+  EXPECT_TRUE(unaware.io.shut_out());
+
+  device.fail = Code::kOk;
+  ASSERT_TRUE(target.activate(kTestNqn, device));
+  EXPECT_EQ(host.ana_state(), kOptimized);
+  host.io.write();
+  EXPECT_EQ(host.io.finish(), Status::kSuccess);
+}
+
+TEST_F(Nvme, AWriteBehindAnOrphanIsSentBackByASuspension) {
+  device.hold = true;
+  TestHost first(loop, address);
+  first.io.write();
+  loop.run_for(kSettleNs);
+  TestHost second(loop, address);
+  EXPECT_EQ(second.ana_state(), kOptimized);
+  second.io.write();
+  loop.run_for(kSettleNs);
+  target.suspend(device);
+  device.let_go();
+  EXPECT_EQ(second.io.finish(), Status::kAnaInaccessible);
+  EXPECT_EQ(device.submitted, 1u);
+}
+
+TEST_F(Nvme, ASuspensionThatIsNotResumedDisconnectsTheHosts) {
+  TestHost host(loop, address);
+  EXPECT_EQ(host.ana_state(), kOptimized);
+  target.suspend(device);
+  target.deactivate(kTestNqn);
+  EXPECT_TRUE(host.io.shut_out());
+}
+
+TEST_F(Nvme, AHostGetsEightIoQueues) {
+  TestHost host(loop, address);
+  EXPECT_EQ(host.call({.opcode = kSetFeatures, .dword10 = 0x07, .dword11 = 63 << 16 | 63}),
+            7u << 16 | 7);
+  TestQueue ninth(loop, address);
+  ninth.pdus.connect(9, host.controller_id);
+  EXPECT_EQ(ninth.finish(), Status::kInvalidParameters);
+}
+
 TEST_F(Nvme, AStandbyPathBecomesOptimizedOnlyForHostsThatFollowAna) {
   target.deactivate(device);
   TestHost host(loop, address), unaware(loop, address, "nqn.2026-01.org.example:other");
