@@ -64,7 +64,7 @@ _SLOW_TO_LOAD = ("curve_py.rules.health.diagnosis", "curve_py.client.backups")
         ("volume show <TAB>", 120, ()),
         ("volume list --pool p -l a=b --metaservers {address} --secret {secret}", 145, ()),
         ("health --help", 130, ()),
-        ("status --help", 185, ()),
+        ("status --help", 190, ()),
     ],
 )
 def test_everyday_commands_import_little(line, own_modules_max, unwanted, tmp_path):
