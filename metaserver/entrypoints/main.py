@@ -56,9 +56,8 @@ from metaserver.entrypoints.reopening import MetaserverFiles
 from metaserver.entrypoints.rest.on_demand import OnDemandApi
 from metaserver.entrypoints.settings import MetaserverSettings
 from metaserver.features.access.join_route import JoinRoute
-from metaserver.features.members.commands import staying_ids
 from metaserver.features.members.member_list import MemberList
-from metaserver.features.members.records import Member
+from metaserver.features.members.records import Member, staying_ids
 
 PROGRAM = "curve-metaserver"
 _FIRST_START_SECONDS = 120

@@ -22,7 +22,7 @@ from metaserver.domain.log_version import LOG_0_2, since
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING
-from metaserver.features.members.records import Member, Roster
+from metaserver.features.members.records import Member, Roster, staying_ids
 
 METASERVERS_MAX = 5
 HISTORY_MAX = 1024  # former ids, and earlier lists
@@ -63,10 +63,6 @@ def set_roster(state: MetaState, command: SetRoster) -> Done:
     state.roster = command.roster
     state.changes.topology = True
     return Done(changed=True)
-
-
-def staying_ids(members: Sequence[Member]) -> set[bytes]:
-    return {member.node_id for member in members if not member.leaving}
 
 
 def next_roster(

@@ -13,10 +13,10 @@ from dataclasses import dataclass
 
 from curve_py.base import clock
 from curve_py.errors import BusyError, ConflictError
+from metaserver.domain import tie_breakers
 from metaserver.domain.ports import RaftNode
 from metaserver.domain.results import Done, RefusedError
 from metaserver.features.members import commands as rules
-from metaserver.features.members import tie_breakers
 from metaserver.features.members.commands import SetRoster
 from metaserver.features.members.member_list import MemberList
 from metaserver.features.members.records import Member, MemberView, Roster

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -68,3 +69,7 @@ class MemberView(NamedTuple):
 
     configured_ids: tuple[bytes, ...] = ()  # its settings' members, without those that leave
     contradicted: bool = False
+
+
+def staying_ids(members: Sequence[Member]) -> set[bytes]:
+    return {member.node_id for member in members if not member.leaving}

@@ -25,10 +25,9 @@ from metaserver.domain.cluster import CompleteUpgrade
 from metaserver.domain.event_texts import Text
 from metaserver.domain.log_version import NEWEST
 from metaserver.domain.ports import NodeView, RaftNode
-from metaserver.features.members.commands import staying_ids
 from metaserver.features.members.duties import Membership
 from metaserver.features.members.member_list import MemberList
-from metaserver.features.members.records import Member
+from metaserver.features.members.records import Member, staying_ids
 from metaserver.service.audit import record_change
 
 

@@ -13,9 +13,9 @@ from curve_py.parsing.sizes import format_size
 from curve_py.records.pools import majority_of
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
 from curve_py.rules.pool_settings import ACCEPT_RISK
+from metaserver.domain import tie_breakers
 from metaserver.domain.placement import ImpossiblePlacementError, choose_domain, domain_of
 from metaserver.domain.state import MetaState
-from metaserver.features.members import tie_breakers
 from metaserver.features.members.records import Member
 from metaserver.features.pools.records import FailureDomain, Pool
 from metaserver.service.health import Heard

@@ -189,7 +189,9 @@ async def offer_snapshot(cluster: ClusterById, name: PathName, body: NewOffer) -
 
 @router.post("/{name}/withdraw")
 @needs("UpdateOffers")
-async def withdraw_snapshot(cluster: ClusterById, name: PathName, body: OfferWithdrawal) -> Snapshot:
+async def withdraw_snapshot(
+    cluster: ClusterById, name: PathName, body: OfferWithdrawal
+) -> Snapshot:
     """Ends offers. The clones keep their data."""
     withdrawal = operations.withdraw(name, body.projects or None)
     return shapes.extended(Snapshot, await cluster.run(withdrawal))

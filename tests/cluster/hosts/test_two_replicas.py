@@ -83,9 +83,8 @@ def kill(host):
 
 def boot(host):
     host.run("ip link set eth0 up && ip route replace default dev eth0")
-    host.run(
-        f"systemctl start $(for unit in {UNITS}; do systemctl -q is-enabled $unit && echo $unit; done)"
-    )
+    enabled = f"for unit in {UNITS}; do systemctl -q is-enabled $unit && echo $unit; done"
+    host.run(f"systemctl start $({enabled})")
 
 
 def cut(host, *others):

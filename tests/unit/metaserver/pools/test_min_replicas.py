@@ -15,8 +15,8 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.pool_settings import pool_settings
 from kube_operator.first_pool import create_first_pool
 from metaserver.domain.results import RefusedError
+from metaserver.domain.tie_breakers import check_change, shortfall
 from metaserver.features.members.records import Member
-from metaserver.features.members.tie_breakers import check_change, shortfall
 
 
 def update(cluster, replicas=None, minimum=None, accept_risk=False):

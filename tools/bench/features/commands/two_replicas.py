@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from enum import StrEnum
 from functools import partial
 from typing import Annotated
@@ -22,6 +23,7 @@ from bench.features.commands.figures import (
     print_figures,
 )
 from bench.features.everyday.rounds import Options
+from bench.features.targets import Figure
 from bench.features.two_replicas import TwoReplicas
 
 
@@ -50,7 +52,7 @@ def run(
     output, path = Output(json), choose_path(through)
     options = Options(output, runs, seconds, parse_size(volume_size), 0, None)
     bench = TwoReplicas(options, Network(), path)
-    parts = {
+    parts: dict[Part, Callable[[], Iterator[Figure]]] = {
         Part.PAUSES: partial(bench.pauses, copysets),
         Part.COPIES: bench.copies,
         Part.WRITES: bench.writes,

@@ -12,8 +12,7 @@ from curve_py.base.command_text import command_text
 from curve_py.parsing.addresses import is_loopback, split_address
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
-from metaserver.features.members.commands import staying_ids
-from metaserver.features.members.records import Member
+from metaserver.features.members.records import Member, staying_ids
 
 NEED = "three metaservers on three hosts"
 _METASERVERS_MIN = 3
