@@ -24,30 +24,40 @@ PATH_STATE_ACTIVE: PathState
 PATH_STATE_FAILED: PathState
 
 class HostAccess(_message.Message):
-    __slots__ = ("nqn", "key", "controller_key", "read_only")
+    __slots__ = ("nqn", "key", "controller_key", "read_only", "private", "uuid")
     NQN_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     CONTROLLER_KEY_FIELD_NUMBER: _ClassVar[int]
     READ_ONLY_FIELD_NUMBER: _ClassVar[int]
+    PRIVATE_FIELD_NUMBER: _ClassVar[int]
+    UUID_FIELD_NUMBER: _ClassVar[int]
     nqn: str
     key: str
     controller_key: str
     read_only: bool
-    def __init__(self, nqn: _Optional[str] = ..., key: _Optional[str] = ..., controller_key: _Optional[str] = ..., read_only: _Optional[bool] = ...) -> None: ...
+    private: bool
+    uuid: str
+    def __init__(self, nqn: _Optional[str] = ..., key: _Optional[str] = ..., controller_key: _Optional[str] = ..., read_only: _Optional[bool] = ..., private: _Optional[bool] = ..., uuid: _Optional[str] = ...) -> None: ...
 
 class ExportHost(_message.Message):
-    __slots__ = ("nqn", "has_key", "has_controller_key", "read_only", "node_id")
+    __slots__ = ("nqn", "has_key", "has_controller_key", "read_only", "node_id", "private", "uuid", "subsystem_nqn")
     NQN_FIELD_NUMBER: _ClassVar[int]
     HAS_KEY_FIELD_NUMBER: _ClassVar[int]
     HAS_CONTROLLER_KEY_FIELD_NUMBER: _ClassVar[int]
     READ_ONLY_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    PRIVATE_FIELD_NUMBER: _ClassVar[int]
+    UUID_FIELD_NUMBER: _ClassVar[int]
+    SUBSYSTEM_NQN_FIELD_NUMBER: _ClassVar[int]
     nqn: str
     has_key: bool
     has_controller_key: bool
     read_only: bool
     node_id: str
-    def __init__(self, nqn: _Optional[str] = ..., has_key: _Optional[bool] = ..., has_controller_key: _Optional[bool] = ..., read_only: _Optional[bool] = ..., node_id: _Optional[str] = ...) -> None: ...
+    private: bool
+    uuid: str
+    subsystem_nqn: str
+    def __init__(self, nqn: _Optional[str] = ..., has_key: _Optional[bool] = ..., has_controller_key: _Optional[bool] = ..., read_only: _Optional[bool] = ..., node_id: _Optional[str] = ..., private: _Optional[bool] = ..., uuid: _Optional[str] = ..., subsystem_nqn: _Optional[str] = ...) -> None: ...
 
 class ExportPath(_message.Message):
     __slots__ = ("gateway", "address", "slot", "state", "connected_hosts", "failure", "misdirected_hosts")
@@ -270,7 +280,7 @@ class GatewayHeartbeatRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., instance_id: _Optional[bytes] = ..., address: _Optional[str] = ..., version: _Optional[str] = ..., listening: _Optional[bool] = ..., leaving: _Optional[bool] = ..., stopped: _Optional[bool] = ..., reports: _Optional[_Iterable[_Union[ExportReport, _Mapping]]] = ..., number: _Optional[int] = ...) -> None: ...
 
 class ExportAssignment(_message.Message):
-    __slots__ = ("volume_id", "version", "name", "uuid", "size_bytes", "read_only", "any_host", "hosts", "paths", "active", "generation", "sector_bytes")
+    __slots__ = ("volume_id", "version", "name", "uuid", "size_bytes", "read_only", "any_host", "hosts", "paths", "active", "generation", "sector_bytes", "renews")
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -283,6 +293,7 @@ class ExportAssignment(_message.Message):
     ACTIVE_FIELD_NUMBER: _ClassVar[int]
     GENERATION_FIELD_NUMBER: _ClassVar[int]
     SECTOR_BYTES_FIELD_NUMBER: _ClassVar[int]
+    RENEWS_FIELD_NUMBER: _ClassVar[int]
     volume_id: int
     version: int
     name: str
@@ -295,7 +306,8 @@ class ExportAssignment(_message.Message):
     active: str
     generation: int
     sector_bytes: int
-    def __init__(self, volume_id: _Optional[int] = ..., version: _Optional[int] = ..., name: _Optional[str] = ..., uuid: _Optional[str] = ..., size_bytes: _Optional[int] = ..., read_only: _Optional[bool] = ..., any_host: _Optional[bool] = ..., hosts: _Optional[_Iterable[_Union[HostAccess, _Mapping]]] = ..., paths: _Optional[_Iterable[_Union[ExportPath, _Mapping]]] = ..., active: _Optional[str] = ..., generation: _Optional[int] = ..., sector_bytes: _Optional[int] = ...) -> None: ...
+    renews: int
+    def __init__(self, volume_id: _Optional[int] = ..., version: _Optional[int] = ..., name: _Optional[str] = ..., uuid: _Optional[str] = ..., size_bytes: _Optional[int] = ..., read_only: _Optional[bool] = ..., any_host: _Optional[bool] = ..., hosts: _Optional[_Iterable[_Union[HostAccess, _Mapping]]] = ..., paths: _Optional[_Iterable[_Union[ExportPath, _Mapping]]] = ..., active: _Optional[str] = ..., generation: _Optional[int] = ..., sector_bytes: _Optional[int] = ..., renews: _Optional[int] = ...) -> None: ...
 
 class GatewayHeartbeatResponse(_message.Message):
     __slots__ = ("assignments", "ended_volume_ids", "more")

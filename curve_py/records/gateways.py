@@ -26,6 +26,9 @@ class ExportHostInfo:
     has_controller_key: bool
     read_only: bool
     node_id: str  # of its Kubernetes node; "": it was admitted by hand
+    private: bool = False  # it has a subsystem of its own
+    uuid: str = ""  # of the namespace that it sees
+    subsystem_nqn: str = ""  # to which it connects
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,13 +71,17 @@ class ExportInfo:
     lost_hosts: tuple[str, ...] = ()  # NQNs without a path since a gateway went down
     rival_hosts: tuple[RivalHostsInfo, ...] = ()
 
-    def connect_commands(self) -> list[str]:
-        """The commands with which a Linux host connects, one for each path."""
-        key = any(host.has_key for host in self.hosts)
-        own = any(host.has_controller_key for host in self.hosts)
+    def connect_commands(self, host: str = "") -> list[str]:
+        """The commands with which a Linux host connects, one for each path. Those of a private
+        host need its NQN.
+        """
+        private = [each for each in self.hosts if each.private and each.nqn == host]
+        hosts = private or [each for each in self.hosts if not each.private]
+        nqn = private[0].subsystem_nqn if private else self.nqn
+        key = any(each.has_key for each in hosts)
+        own = any(each.has_controller_key for each in hosts)
         return [
-            connect_command(path.address, self.nqn, key=key, controller_key=own)
-            for path in self.paths
+            connect_command(path.address, nqn, key=key, controller_key=own) for path in self.paths
         ]
 
 
@@ -99,8 +106,13 @@ def export_info(message: pb.Export) -> ExportInfo:
         ExportInfo,
         message,
         hosts=tuple(
-            ExportHostInfo(h.nqn, h.has_key, h.has_controller_key, h.read_only, h.node_id)
-            for h in message.hosts
+            record_from(
+                ExportHostInfo,
+                host,
+                uuid=host.uuid or message.uuid,  # a leader of 0.6.0 sends neither
+                subsystem_nqn=host.subsystem_nqn or message.nqn,
+            )
+            for host in message.hosts
         ),
         paths=tuple(map(_path_info, message.paths)),
         rival_hosts=tuple(RivalHostsInfo(h.nqn, tuple(h.addresses)) for h in message.rival_hosts),

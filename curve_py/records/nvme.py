@@ -42,6 +42,7 @@ class NvmeHost:
     key: str = field(default="", repr=False)
     controller_key: str = field(default="", repr=False)
     read_only: bool = False
+    private: bool = False  # gateways give it a subsystem that ends when it is removed
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,7 +3,11 @@
 Invariant: the fence of an exported volume admits at most one epoch, which the active gateway got
 under the export's current generation. The generation changes whenever the active gateway or its
 process changes, or a host loses a right. A gateway that is cut off or paused therefore cannot
-write for a host that has moved to another path or was removed. Thread: the asyncio loop.
+write for a host that has moved to another path or was removed.
+
+A host that was cut off sends its queued writes to the subsystem that it knows. Invariant: the
+admission of a private host, which names its subsystem, is never used again once it has ended.
+Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -11,6 +15,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from metaserver.domain.fencing import without_attachments
+from metaserver.domain.log_version import LOG_0_7
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.features.gateways.records import Export, ExportHost
@@ -29,15 +34,25 @@ def check_gateway_attach(state: MetaState, volume_id: int, gateway: str, generat
 def store_export(state: MetaState, export: Export, *, has_restarted: bool = False) -> None:
     """Stores the export as its next version, and fences where the invariant requires it."""
     before, version = state.exports.get(export.volume_id), state.next_version()
-    if (
-        before is None
-        or has_restarted
-        or before.active != export.active
-        or _narrows(before, export)
-    ):
+    export = replace(export, hosts=_admitted(before, export, version), renews=0)
+    if before is None or has_restarted or before.active != export.active:
         export = replace(export, generation=version)
         _fence(state, export.volume_id)
+    elif _narrows(before, export):
+        # The next version forgets `renews`, because it may admit the removed host again.
+        renews = before.generation if state.log_version >= LOG_0_7 else 0
+        export = replace(export, generation=version, renews=renews)
+        _fence(state, export.volume_id)
     state.put_export(replace(export, version=version))
+
+
+def _admitted(before: Export | None, after: Export, version: int) -> tuple[ExportHost, ...]:
+    """The hosts of `after`. A private one keeps its admission, or else gets `version`."""
+    known = {host.nqn: host.admission for host in before.hosts} if before else {}
+    return tuple(
+        replace(host, admission=known.get(host.nqn) or version) if host.private else host
+        for host in after.hosts
+    )
 
 
 def end_export(state: MetaState, volume_id: int) -> None:
@@ -62,4 +77,5 @@ def _narrows(before: Export, after: Export) -> bool:
 
 def _covers(new: ExportHost, old: ExportHost) -> bool:
     has_same_keys = (new.key, new.controller_key) == (old.key, old.controller_key)
-    return has_same_keys and (old.read_only or not new.read_only)
+    has_same_subsystem = new.admission == old.admission
+    return has_same_keys and has_same_subsystem and (old.read_only or not new.read_only)

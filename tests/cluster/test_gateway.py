@@ -215,6 +215,107 @@ def test_a_removed_host_cannot_write_through_a_gateway_that_does_not_know(disk, 
     assert [status_of(disk.connect, gateway) for gateway in pair] == [nvme.INVALID_HOST] * 2
 
 
+def test_the_other_hosts_stay_connected_when_one_is_removed(disk):
+    active, _ = disk.roles()
+    removed, other = disk.connect(active), disk.connect(active, OTHER_NQN)
+    removed.write(0, OLD)
+    with paused(active.process.pid):
+        late, held = removed.start_write(BLOCK, OLD), other.start_write(0, NEW)
+        disk.gateways.update(disk.name, disallow=[HOST_NQN])
+    with pytest.raises((nvme.NvmeError, ConnectionError)):
+        removed.io.wait(late)
+    assert status_of(other.io.wait, held) == nvme.ANA_INACCESSIBLE  # a host then sends it again
+    assert disk.roles()[0] is active
+    other.write(0, NEW)
+    assert other.read(0, 2 * BLOCK) == NEW + bytes(BLOCK)
+
+
+def test_a_gateway_that_misses_a_removal_drops_the_connection_of_the_readmitted_host(disk):
+    active, _ = disk.roles()
+    host = disk.connect(active)
+    with paused(active.process.pid):
+        disk.gateways.update(disk.name, disallow=[OTHER_NQN])  # it may yet receive this version
+        disk.gateways.update(disk.name, disallow=[HOST_NQN])
+        disk.gateways.update(disk.name, allow=[HOST_NQN])
+    disk.roles()
+    with pytest.raises(ConnectionError):
+        host.write(0, OLD)
+
+
+@pytest.mark.parametrize("ends_the_export", [False, True])
+def test_a_private_host_never_gets_its_old_subsystem_back(disk, pair, ends_the_export):
+    """A host that was cut off reconnects to the subsystem that it knows, with its queued writes."""
+    private = NvmeHost(HOST_NQN, private=True)
+
+    def subsystem():
+        return disk.gateways.wait(disk.name).hosts[0].subsystem_nqn
+
+    def connect(gateway, nqn, host_nqn=HOST_NQN):
+        return disk.hosts.enter_context(Host(gateway.address, nqn, host_nqn))
+
+    disk.gateways.update(disk.name, allow=[private])
+    old, active = subsystem(), disk.roles()[0]
+    first = connect(active, old)
+    first.write(0, OLD)
+    assert disk.connect(active, OTHER_NQN).read(0, BLOCK) == OLD
+    assert status_of(connect, active, old, OTHER_NQN) == nvme.INVALID_HOST
+    disk.gateways.update(disk.name, allow=[HOST_NQN])  # a repetition changes nothing
+    assert subsystem() == old
+    first.write(0, NEW)
+
+    if ends_the_export:
+        disk.gateways.unexport(disk.name, force=True)
+        for _ in range(2):
+            disk.gateways.export(disk.name, hosts=[private])
+    else:
+        disk.gateways.update(disk.name, disallow=[HOST_NQN])
+        disk.gateways.update(disk.name, allow=[private])
+    new = subsystem()
+    for gateway, nqn in itertools.product(pair, (old, disk.nqn)):
+        with pytest.raises(nvme.NvmeError) as refusal:
+            connect(gateway, nqn)
+        assert refusal.value.do_not_retry
+    with pytest.raises(ConnectionError):
+        first.write(0, OLD)
+    second = connect(disk.roles()[0], new)
+    assert second.read(0, BLOCK) == NEW
+    eventually(lambda: any(p.connected_hosts for p in disk.gateways.get(disk.name).paths))
+
+
+def test_a_move_to_another_pool_keeps_the_export_and_its_host(disk, cluster):
+    host = disk.connect(disk.roles()[0])
+    before = host.identify(3, 1)
+    host.write(0, OLD)
+    cluster.curve("pool", "create", "other")
+    cluster.curve("volume", "move", disk.name, "--pool", "other", "--wait")
+    assert disk.gateways.wait(disk.name).nqn == disk.nqn
+    assert (host.identify(3, 1), host.read(0, BLOCK)) == (before, OLD)
+    host.write(0, NEW)
+    assert host.read(0, BLOCK) == NEW
+
+
+def test_the_provisioner_of_a_project_manages_only_its_exports(disk, cluster, client, tmp_path):
+    key = tmp_path / "shop.key"
+    cluster.curve("project", "create", "shop")
+    cluster.curve(*f"key create shop --role provisioner --project shop --output {key}".split())
+
+    def run(command):
+        answer = cluster.curve(*command.split(), "--secret", str(key))
+        assert disk.name not in str(answer)
+        return answer
+
+    run("volume create shop.db 64MiB")
+    export = run(f"gateway export shop.db --allow-host {HOST_NQN} --private")["export"]
+    [address] = [path["address"] for path in export["paths"] if path["state"] == "active"]
+    with Host(address, export["hosts"][0]["subsystem_nqn"]) as host:
+        host.write(0, NEW)
+    assert run(f"gateway allow shop.db {OTHER_NQN}")["export"]["ready"]
+    assert len(run(f"gateway disallow shop.db {HOST_NQN}")["export"]["hosts"]) == 1
+    assert [each["export_count"] for each in run("gateway list")["gateways"]] == [1, 1]
+    assert run("gateway unexport shop.db")["was_exported"]
+    client.volumes().delete("shop.db")
+
+
 def test_keys_and_rights_reach_the_gateways_but_no_log(disk, cluster):
     keys = {"key": nvme.new_key(), "controller_key": nvme.new_key()}
     disk.gateways.update(disk.name, allow=[NvmeHost(HOST_NQN, **keys, read_only=True)])

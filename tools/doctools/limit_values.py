@@ -200,6 +200,9 @@ def _exports() -> dict[str, str]:
         "nvme_capsule": format_size(constant(nvme, "kCapsuleDataBytesMax")),
         "nvme_connection_bytes": format_size(constant(nvme, "kConnectionBytesMax")),
         "nvme_connections": count(constant(nvme, "kConnectionsMax")),
+        "nvme_controllers": count(
+            constant(nvme, "kConnectionsMax") // (constant(nvme, "kIoQueuesMax") + 1)
+        ),
         "nvme_events": count(constant(nvme, "kEventRequestsMax")),
         "nvme_queue_entries": count(constant(nvme, "kQueueEntriesMax")),
         "nvme_queues": count(constant(nvme, "kIoQueuesMax")),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 from typing import Annotated
 
 import typer
@@ -10,10 +9,12 @@ import typer
 from curve_py.cli.completion import Completes
 from curve_py.cli.gateway.fields import (
     TIMEOUT_WITHOUT_WAIT,
+    PrivateOption,
     TimeoutOption,
     VolumeArgument,
     WaitOption,
     print_change,
+    with_flags,
 )
 from curve_py.cli.nvme_options import (
     AllowHostOption,
@@ -41,11 +42,12 @@ def run(
     any_host: AnyHostOption = False,
     host_key: HostKeyOption = None,
     controller_key: ControllerKeyOption = None,
+    private: PrivateOption = False,
     read_only: Annotated[
         bool, typer.Option("--read-only", help="Refuse the writes of these hosts.")
     ] = False,
     replace: Annotated[
-        bool, typer.Option("--replace", help="Drop the keys and the --read-only that you omit.")
+        bool, typer.Option("--replace", help="Drop the keys and the flags that you omit.")
     ] = False,
     timeout: TimeoutOption = WAIT_SECONDS,
     wait: WaitOption = True,
@@ -54,7 +56,7 @@ def run(
 ) -> None:
     """Admit hosts to an export.
 
-    A host that is admitted already keeps the keys that you omit, and stays read-only.
+    A host that is admitted already keeps the keys that you omit, and stays read-only or private.
     """
     access = access_of([*(hosts or ()), *(allow_host or ())], any_host, host_key, controller_key)
     if not access.hosts and read_only:
@@ -64,7 +66,7 @@ def run(
         )
     if not (access.hosts or any_host):
         raise InvalidError("No host is named.", "Give its NQN, or --allow-any-host.")
-    allowed = [dataclasses.replace(host, read_only=read_only) for host in access.hosts]
+    allowed = with_flags(access, private=private, read_only=read_only)
     with Cluster.connect(dir) as cluster:
         export = cluster.gateways().update(
             volume, allow=allowed, any_host=any_host or None, replace=replace

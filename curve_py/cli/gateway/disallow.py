@@ -33,7 +33,7 @@ def run(
     """Take an export away from hosts.
 
     When the command returns, they can neither read nor write, even through a gateway that is cut
-    off. The other hosts reconnect, which pauses their I/O briefly.
+    off. The I/O of the other hosts pauses briefly.
     """
     nqns = split_list(hosts or ())
     if not (nqns or any_host):

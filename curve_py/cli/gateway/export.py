@@ -12,10 +12,12 @@ from curve_py.cli.completion import Completes
 from curve_py.cli.gateway.fields import (
     TIMEOUT_WITHOUT_WAIT,
     GatewayOption,
+    PrivateOption,
     TimeoutOption,
     VolumeArgument,
     WaitOption,
     print_change,
+    with_flags,
 )
 from curve_py.cli.nvme_options import (
     AllowHostOption,
@@ -42,6 +44,7 @@ def run(
     any_host: AnyHostOption = False,
     host_key: HostKeyOption = None,
     controller_key: ControllerKeyOption = None,
+    private: PrivateOption = False,
     read_only: Annotated[
         bool, typer.Option("--read-only", help="Refuse the writes of all hosts.")
     ] = False,
@@ -57,6 +60,7 @@ def run(
     admitted, here or by `curve gateway allow`.
     """
     access = access_of(allow_host, any_host, host_key, controller_key)
+    hosts = with_flags(access, private=private)
 
     def traits(found: ExportInfo) -> repeat.Traits:
         return {
@@ -64,6 +68,7 @@ def run(
                 {each.nqn for each in found.hosts},
                 {each.nqn for each in access.hosts} or None,
             ),
+            "having private hosts": (all(each.private for each in found.hosts), private or None),
             "admitting any host": (found.any_host, any_host or None),
             "being read-only": (found.read_only, read_only or None),
             "gateways": (
@@ -78,7 +83,7 @@ def run(
         make = partial(
             cluster.gateways().export,
             volume,
-            hosts=access.hosts,
+            hosts=hosts,
             any_host=any_host,
             read_only=read_only,
             gateways=gateway or (),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Annotated, Any
 
 import typer
@@ -13,6 +13,8 @@ from curve_py.cli.idle_options import Idle
 from curve_py.cli.options import seconds_option
 from curve_py.cli.output import Output
 from curve_py.client import Cluster, ExportInfo
+from curve_py.errors import InvalidError
+from curve_py.records.nvme import NvmeAccess, NvmeHost
 
 VolumeArgument = Annotated[str, typer.Argument(help="Name of the volume.", show_default=False)]
 GatewayOption = Annotated[
@@ -21,6 +23,12 @@ GatewayOption = Annotated[
         "--gateway", metavar="NAME", help="Use this gateway. May be repeated.", show_default=False
     ),
     Completes.GATEWAY,
+]
+PrivateOption = Annotated[
+    bool,
+    typer.Option(
+        "--private", help="Give each of these hosts a subsystem that ends when it is removed."
+    ),
 ]
 TimeoutOption = Annotated[
     float,
@@ -48,8 +56,22 @@ def connect_lines(export: ExportInfo) -> list[str]:
                 "No host may connect yet. Admit one with: curve gateway allow {} NQN", export.name
             )
         ]
-    commands = [f"  {command}" for command in export.connect_commands()]
-    return ["Connect each host to every gateway:", *commands] if commands else []
+    private = [host.nqn for host in export.hosts if host.private]
+    hosts = {nqn: nqn for nqn in private}
+    if export.any_host or len(private) < len(export.hosts):
+        hosts["each other host" if private else "each host"] = ""
+    lines = []
+    for label, nqn in hosts.items():
+        if commands := [f"  {command}" for command in export.connect_commands(nqn)]:
+            lines += [f"Connect {label} to every gateway:", *commands]
+    return lines
+
+
+def with_flags(access: NvmeAccess, *, private: bool, read_only: bool = False) -> list[NvmeHost]:
+    """Raises InvalidError."""
+    if private and not access.hosts:
+        raise InvalidError("--private applies to named hosts.", "Name them with --allow-host.")
+    return [replace(host, read_only=read_only, private=private) for host in access.hosts]
 
 
 def print_change(

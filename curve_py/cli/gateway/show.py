@@ -53,6 +53,8 @@ def _host_text(host: ExportHostInfo) -> str:
         parts.append(f"node {host.node_id}")
     if host.read_only:
         parts.append("read-only")
+    if host.private:
+        parts.append("private")
     if host.has_key:
         parts.append("host key")
     if host.has_controller_key:

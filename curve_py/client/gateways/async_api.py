@@ -60,8 +60,8 @@ class AsyncGateways:
         replace: bool = False,
     ) -> ExportInfo:
         """Changes the export's hosts or gateways. Without `replace`, a known host keeps omitted
-        keys and stays read-only. A host that loses a right is fenced when the call returns, and the
-        other hosts reconnect.
+        keys and stays read-only or private. A host that loses a right is fenced when the call
+        returns.
         """
         operation = operations.update(name, allow, disallow, any_host, gateways, replace)
         return await run_async(self._client, operation)

@@ -26,7 +26,13 @@ def _host_messages(hosts: Hosts) -> list[pb.HostAccess]:
     given: Hosts = split_list(hosts) if isinstance(hosts, str) else hosts
     records = [NvmeHost(each) if isinstance(each, str) else each for each in given]
     return [
-        pb.HostAccess(nqn=h.nqn, key=h.key, controller_key=h.controller_key, read_only=h.read_only)
+        pb.HostAccess(
+            nqn=h.nqn,
+            key=h.key,
+            controller_key=h.controller_key,
+            read_only=h.read_only,
+            private=h.private,
+        )
         for h in records
     ]
 

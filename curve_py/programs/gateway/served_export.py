@@ -1,9 +1,11 @@
-"""One export in one gateway: its subsystem in the target and, while it is active, its attachment.
+"""One export in one gateway: its subsystems in the target and, while it is active, its attachment.
 
 Invariants (R12): the target has a generation's hosts before the gateway attaches under it; the path
-becomes optimized only after the attach is answered; the previous handle is closed first, which
-drops the connections, so no command from before a fence runs under a later attachment. The gateway
-never detaches, because the metaservers end its attachment. Thread: the asyncio loop.
+becomes optimized only after the attach is answered; a new generation drops the connections, so
+that no command from before a fence runs under a later attachment. The exception is a generation
+that renews the present one: no other gateway was active in between, so the remaining hosts have
+repeated no command elsewhere. The gateway never detaches, because the metaservers end its
+attachment. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -46,6 +48,7 @@ class ServedExport:
         self._node = node
         self._client = client
         self._assignment = pb.ExportAssignment()
+        self._uuids: set[str] = set()  # of its subsystems in the target
         self._task: asyncio.Task[None] | None = None  # the only one that may touch `handle`
         self._failure = ""
         self._has_news = asyncio.Event()
@@ -60,24 +63,29 @@ class ServedExport:
         return self._assignment.active == self._gateway
 
     def report(self, statuses: Mapping[str, NvmeStatus]) -> pb.ExportReport:
-        assignment, status = self._assignment, statuses.get(self._assignment.uuid)
-        rivals = status["rivals"] if status else []
+        assignment = self._assignment
+        own = [statuses[uuid] for uuid in self._uuids if uuid in statuses]
+        is_active = bool(own) and all(status["active"] for status in own)
+        rivals = [pair for status in own for pair in status["rivals"]]
         return pb.ExportReport(
             volume_id=assignment.volume_id,
             version=assignment.version,
-            generation=assignment.generation if status and status["active"] else 0,
-            connected_hosts=status["hosts"] if status else (),
-            misdirected_hosts=status["misdirected"] if status else (),
+            generation=assignment.generation if is_active else 0,
+            connected_hosts={nqn for status in own for nqn in status["hosts"]},
+            misdirected_hosts={nqn for status in own for nqn in status["misdirected"]},
             failure=self._failure,
             rival_hosts=[pb.RivalHosts(nqn=nqn, addresses=ips) for nqn, ips in rivals],
         )
 
     def apply(self, assignment: pb.ExportAssignment) -> None:
         if assignment.generation != self._assignment.generation:
-            self.release()
+            if assignment.renews == self._assignment.generation:
+                self._suspend()
+            else:
+                self.release()
         self._assignment = assignment
         try:
-            self._node.nvme_put(_subsystem(assignment, self._gateway))
+            self._put(_subsystems(assignment, self._gateway))
         except CurveError as error:
             self.release()
             self._note_failure(str(error))
@@ -87,8 +95,23 @@ class ServedExport:
             if self.is_chosen:
                 self._task = supervisor.keep(self._serve)
 
+    def _put(self, subsystems: list[NvmeSubsystem]) -> None:
+        for uuid in self._uuids - {each.uuid for each in subsystems}:
+            self._node.nvme_remove(uuid)
+            self._uuids.remove(uuid)
+        for each in subsystems:
+            self._node.nvme_put(each)
+            self._uuids.add(each.uuid)
+            if self.handle is not None:
+                self._node.nvme_activate(each.uuid, self.handle)
+
     def release(self) -> None:
-        """Makes the path standby."""
+        """Makes the path standby. If it was active, its hosts are disconnected."""
+        self._suspend()
+        for uuid in self._uuids:
+            self._node.nvme_deactivate(uuid)
+
+    def _suspend(self) -> None:
         task, self._task = self._task, None
         if task is not None:
             task.cancel()
@@ -100,12 +123,14 @@ class ServedExport:
 
     def end(self) -> None:
         self.release()
-        self._node.nvme_remove(self._assignment.uuid)
+        self._put([])
         _log.info("export ended", extra={"volume": self.name})
 
     def _close_volume(self) -> None:
+        """The hosts stay connected, because only the next assignment says whether they may."""
         handle, self.handle = self.handle, None
         if handle is not None:
+            self._node.nvme_suspend(handle)
             self._node.close_volume(handle)
             _log.info("path inaccessible", extra={"volume": self.name})
 
@@ -150,7 +175,8 @@ class ServedExport:
         """Returns when the attachment is lost."""
         node = self._node
         handle = self.handle = node.open_volume(attached.encoded_map)
-        node.nvme_activate(self._assignment.uuid, handle)
+        for uuid in self._uuids:
+            node.nvme_activate(uuid, handle)
         _log.info("path optimized", extra={"volume": self.name, "epoch": attached.epoch})
 
         def take_map(encoded: bytes) -> None:
@@ -177,14 +203,21 @@ class ServedExport:
             watch.cancel()
 
 
-def _subsystem(assignment: pb.ExportAssignment, gateway: str) -> NvmeSubsystem:
-    hosts = tuple(NvmeHost(h.nqn, h.key, h.controller_key, h.read_only) for h in assignment.hosts)
-    return NvmeSubsystem(
-        assignment.uuid,
-        assignment.size_bytes,
-        NvmeAccess(hosts, assignment.any_host),
-        assignment.read_only,
-        slot=next(path.slot for path in assignment.paths if path.gateway == gateway),
-        paths=tuple(NvmePath(path.address, path.slot) for path in assignment.paths),
-        sector_bytes=assignment.sector_bytes or SECTOR_BYTES,
-    )
+def _subsystems(assignment: pb.ExportAssignment, gateway: str) -> list[NvmeSubsystem]:
+    """That of the volume, and one for each private host."""
+    hosts: dict[str, list[NvmeHost]] = {assignment.uuid: []}
+    for each in assignment.hosts:
+        host = NvmeHost(each.nqn, each.key, each.controller_key, each.read_only)
+        hosts.setdefault(each.uuid or assignment.uuid, []).append(host)
+    return [
+        NvmeSubsystem(
+            uuid,
+            assignment.size_bytes,
+            NvmeAccess(tuple(admitted), assignment.any_host and uuid == assignment.uuid),
+            assignment.read_only,
+            slot=next(path.slot for path in assignment.paths if path.gateway == gateway),
+            paths=tuple(NvmePath(path.address, path.slot) for path in assignment.paths),
+            sector_bytes=assignment.sector_bytes or SECTOR_BYTES,
+        )
+        for uuid, admitted in hosts.items()
+    ]

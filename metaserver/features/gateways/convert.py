@@ -6,6 +6,7 @@ Invariant: keys leave the metaserver only in `heartbeat_answer`. Thread: the asy
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from uuid import UUID, uuid5
 
 from curve_py.base.types import volume_uuid
 from curve_py.errors import InvalidError
@@ -32,7 +33,7 @@ def host_of(message: pb.HostAccess) -> ExportHost:
             f"With a controller key, {nqn} needs a different key of its own.",
             "Create one with `nvme gen-dhchap-key`.",
         )
-    return ExportHost(nqn, key, own, message.read_only)
+    return ExportHost(nqn, key, own, message.read_only, private=message.private)
 
 
 def hosts_of(messages: Iterable[pb.HostAccess]) -> tuple[ExportHost, ...]:
@@ -85,6 +86,9 @@ def export_message(state: MetaState, heartbeats: GatewayHeartbeats, export: Expo
                 has_controller_key=bool(host.controller_key),
                 read_only=host.read_only,
                 node_id=host.node_id,
+                private=host.private,
+                uuid=_host_uuid(uuid, host),
+                subsystem_nqn=subsystem_nqn(_host_uuid(uuid, host)),
             )
             for host in export.hosts
         ],
@@ -133,25 +137,31 @@ def heartbeat_answer(
 
 
 def _assignment(state: MetaState, export: Export) -> pb.ExportAssignment:
-    volume = state.volumes[export.volume_id]
+    volume, uuid = state.volumes[export.volume_id], _uuid(state, export)
     return pb.ExportAssignment(
         volume_id=export.volume_id,
         version=export.version,
         name=volume.name,
-        uuid=_uuid(state, export),
+        uuid=uuid,
         size_bytes=volume.size_bytes,
         sector_bytes=volume.sector_bytes,
         read_only=export.read_only,
         any_host=export.any_host,
         hosts=[
             pb.HostAccess(
-                nqn=h.nqn, key=h.key, controller_key=h.controller_key, read_only=h.read_only
+                nqn=h.nqn,
+                key=h.key,
+                controller_key=h.controller_key,
+                read_only=h.read_only,
+                private=h.private,
+                uuid=_host_uuid(uuid, h) if h.private else "",
             )
             for h in export.hosts
         ],
         paths=_paths(state, export),
         active=export.active,
         generation=export.generation,
+        renews=export.renews,
     )
 
 
@@ -165,3 +175,10 @@ def _paths(state: MetaState, export: Export) -> list[pb.ExportPath]:
 def _uuid(state: MetaState, export: Export) -> str:
     assert state.cluster is not None
     return volume_uuid(state.cluster.cluster_id, export.volume_id)
+
+
+def _host_uuid(of_volume: str, host: ExportHost) -> str:
+    """Names the subsystem and the namespace that the host sees."""
+    if not host.private:
+        return of_volume
+    return str(uuid5(UUID(of_volume), f"{host.admission} {host.nqn}"))

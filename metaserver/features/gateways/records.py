@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from metaserver.domain.log_version import LOG_0_7, since
+
 
 @dataclass(frozen=True, slots=True)
 class Gateway:
@@ -14,6 +16,7 @@ class Gateway:
     instance_id: bytes  # of the process that has the name
 
 
+@since(LOG_0_7, "private", "admission")
 @dataclass(frozen=True, slots=True)
 class ExportHost:
     """The permission of an NVMe host to connect to an export."""
@@ -23,6 +26,8 @@ class ExportHost:
     controller_key: str = field(default="", repr=False)
     read_only: bool = False
     node_id: str = ""  # of the publication that admits it
+    private: bool = False  # it has a subsystem of its own
+    admission: int = 0  # of a private host: the export's version that admitted it
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +36,7 @@ class ExportPath:
     slot: int  # selects the gateway's range of controller ids
 
 
+@since(LOG_0_7, "renews")
 @dataclass(frozen=True, slots=True)
 class Export:
     """A volume that gateways serve over NVMe/TCP (domain/export_fencing.py has its invariant)."""
@@ -48,6 +54,7 @@ class Export:
     generation: int = 0
     version: int = 0  # rises with every change that its gateways must apply
     failovers: int = 0
+    renews: int = 0  # the previous generation, while its connections may be kept; otherwise 0
 
     @property
     def gateways(self) -> list[str]:

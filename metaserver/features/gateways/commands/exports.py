@@ -56,7 +56,8 @@ def create_export(state: MetaState, command: CreateExport) -> Done:
     export = Export(volume.volume_id, _checked(command.hosts), command.any_host, read_only)
     if known := state.exports.get(volume.volume_id):
         _check_by_hand(state, known)
-        same = Export(known.volume_id, known.hosts, known.any_host, known.read_only) == export
+        hosts = tuple(replace(host, admission=0) for host in known.hosts)
+        same = Export(known.volume_id, hosts, known.any_host, known.read_only) == export
         if same and {*(command.gateways or known.gateways)} == {*known.gateways}:
             return Done(changed=False)
         raise RefusedError(
@@ -137,7 +138,7 @@ def update_export(state: MetaState, command: UpdateExport) -> Done:
 
 def _with_omitted(export: Export, allow: Iterable[ExportHost]) -> tuple[ExportHost, ...]:
     """The hosts that the export admits already keep their keys, unless they get new ones, and stay
-    read-only. Raises RefusedError.
+    read-only and private. Raises RefusedError.
     """
     known, hosts = {host.nqn: host for host in export.hosts}, []
     for new in allow:
@@ -149,8 +150,10 @@ def _with_omitted(export: Export, allow: Iterable[ExportHost]) -> tuple[ExportHo
                 f"The new key of {new.nqn} is its controller's key, which NVMe forbids.",
                 "Create another one with `nvme gen-dhchap-key`.",
             )
-        read_only = new.read_only or old.read_only
-        hosts.append(replace(new, key=key, controller_key=own, read_only=read_only))
+        read_only, private = new.read_only or old.read_only, new.private or old.private
+        hosts.append(
+            replace(new, key=key, controller_key=own, read_only=read_only, private=private)
+        )
     return tuple(hosts)
 
 

@@ -99,7 +99,7 @@ def restart_exports(state: MetaState) -> Iterator[Difference]:
             state.drop_export(export.volume_id)
             continue
         version = state.next_version()
-        state.put_export(replace(export, generation=version, version=version))
+        state.put_export(replace(export, generation=version, version=version, renews=0))
         yield Difference(
             "export_restored",
             volume.name,
