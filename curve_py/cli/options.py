@@ -78,6 +78,10 @@ StripeUnitOption = Annotated[
 StripeCountOption = Annotated[
     int, typer.Option(help="Number of copysets (and leaders) that share each 16 GiB.")
 ]
+NewLabelsOption = Annotated[
+    list[str] | None,
+    typer.Option(metavar="KEY=VALUE", help="Give it a label; repeatable.", show_default=False),
+]
 PoolOption = Annotated[
     str, typer.Option(help="Default: your key's or project's pool, or `default`."), Completes.POOL
 ]

@@ -71,3 +71,7 @@ def stripe_traits(volume: VolumeInfo, unit: str, count: int) -> Traits:
         "stripe unit": sizes(volume.stripe_unit_bytes, given("stripe_unit", parse_size(unit))),
         "stripe count": (volume.stripe_count, given("stripe_count", count)),
     }
+
+
+def label_traits(volume: VolumeInfo, labels: dict[str, str]) -> Traits:
+    return {f"label {key}": (volume.labels.get(key), value) for key, value in labels.items()}

@@ -11,14 +11,15 @@ from curve_py.base.command_text import command_text
 from curve_py.cli import origins, repeat
 from curve_py.cli.backup.options import LargerSizeOption
 from curve_py.cli.completion import Completes
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, NewLabelsOption
 from curve_py.cli.output import Output
-from curve_py.cli.traits import volume_traits
+from curve_py.cli.traits import label_traits, volume_traits
 from curve_py.cli.verb import verb
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.cli.volume.left_behind import inheritance_lines
 from curve_py.cli.volume.size import rounding_lines, size_text
 from curve_py.client import Cluster, VolumeInfo
+from curve_py.rules.labels import parse_labels
 
 
 @verb(repeatable=True, refuses_increments=True)
@@ -33,6 +34,7 @@ def run(
     pool: Annotated[
         str, typer.Option(help="Copy it into this pool, in the background."), Completes.POOL
     ] = "",
+    label: NewLabelsOption = None,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -41,12 +43,17 @@ def run(
     The clone is writable at once, and keeps its data when the source is deleted.
     """
     output, called = Output(json), f"Volume '{name}'"
+    labels = parse_labels(label or ())
 
     def traits(found: VolumeInfo) -> repeat.Traits:
-        return {**origins.clone_traits(cluster, found, source), **volume_traits(found, size, pool)}
+        return {
+            **origins.clone_traits(cluster, found, source),
+            **volume_traits(found, size, pool),
+            **label_traits(found, labels),
+        }
 
     with Cluster.connect(dir) as cluster:
-        make = partial(cluster.volumes().clone, source, name, size=size, pool=pool)
+        make = partial(cluster.volumes().clone, source, name, size=size, pool=pool, labels=labels)
         find = partial(cluster.volumes().get, name)
         volume, changed = repeat.create(called, make, find, traits, remedy=origins.REMEDY)
         inherited = inheritance_lines(cluster, source, volume) if changed else []

@@ -11,13 +11,14 @@ from curve_py.cli import repeat
 from curve_py.cli.options import (
     DirOption,
     JsonOption,
+    NewLabelsOption,
     PoolOption,
     SectorSizeOption,
     StripeCountOption,
     StripeUnitOption,
 )
 from curve_py.cli.output import Output
-from curve_py.cli.traits import stripe_traits, volume_traits
+from curve_py.cli.traits import label_traits, stripe_traits, volume_traits
 from curve_py.cli.typed_values import ReadAs
 from curve_py.cli.verb import verb
 from curve_py.cli.volume.fields import volume_fields
@@ -42,10 +43,7 @@ def run(
     stripe_count: StripeCountOption = 1,
     pool: PoolOption = "",
     sector_size: SectorSizeOption = None,
-    label: Annotated[
-        list[str] | None,
-        typer.Option(metavar="KEY=VALUE", help="Give it a label; repeatable.", show_default=False),
-    ] = None,
+    label: NewLabelsOption = None,
     encrypted: Annotated[
         bool,
         typer.Option(
@@ -65,7 +63,7 @@ def run(
             **volume_traits(found, size, pool, sector_size, header_bytes),
             **stripe_traits(found, stripe_unit, stripe_count),
             "encryption": (LABEL in found.labels, encrypted or None),
-            **{f"label {key}": (found.labels.get(key), value) for key, value in labels.items()},
+            **label_traits(found, labels),
         }
 
     with Cluster.connect(dir) as cluster:

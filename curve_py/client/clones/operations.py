@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from curve_py.base import clock
 from curve_py.base.command_text import command_text
@@ -20,7 +20,13 @@ _CHECK_SECONDS = 5.0
 _SPACE_WAIT_SECONDS = 30.0  # as long as a write waits for freed blocks (R8)
 
 
-def clone(source: str, name: str, size: int | str | None, pool: str) -> Operation[VolumeInfo]:
+def clone(
+    source: str,
+    name: str,
+    size: int | str | None,
+    pool: str,
+    labels: Mapping[str, str] | None = None,
+) -> Operation[VolumeInfo]:
     refuse_increment(size)
     size_bytes = 0 if size is None else parse_sector_size(size)
     if size is not None and not size_bytes:  # on the wire, 0 selects the default
@@ -31,6 +37,7 @@ def clone(source: str, name: str, size: int | str | None, pool: str) -> Operatio
         size_bytes=size_bytes,
         exact_size_bytes=parse_volume_size(size or 0),
         pool_name=pool,
+        labels=labels,
     )
     return volume_info((yield Rpc("CloneVolume", request, FENCE_SECONDS)))
 

@@ -46,7 +46,13 @@ class Volumes(VolumeOpener):
         return run(self._client, operation)
 
     def clone(
-        self, source: str, name: str, *, size: int | str | None = None, pool: str = ""
+        self,
+        source: str,
+        name: str,
+        *,
+        size: int | str | None = None,
+        pool: str = "",
+        labels: Mapping[str, str] | None = None,
     ) -> VolumeInfo:
         """Creates a volume with the content of `source`: a snapshot "VOLUME@NAME", or a volume as
         it is now. Nothing is copied, and the clone is writable at once. `size` may make it larger.
@@ -54,7 +60,7 @@ class Volumes(VolumeOpener):
         """
         from curve_py.client.clones import operations as clone_operations
 
-        return run(self._client, clone_operations.clone(source, name, size, pool))
+        return run(self._client, clone_operations.clone(source, name, size, pool, labels))
 
     def import_image(
         self,

@@ -47,7 +47,13 @@ class AsyncVolumes(AsyncVolumeOpener):
         return await run_async(self._client, operation)
 
     async def clone(
-        self, source: str, name: str, *, size: int | str | None = None, pool: str = ""
+        self,
+        source: str,
+        name: str,
+        *,
+        size: int | str | None = None,
+        pool: str = "",
+        labels: Mapping[str, str] | None = None,
     ) -> VolumeInfo:
         """Creates a volume with the content of `source`: a snapshot "VOLUME@NAME", or a volume as
         it is now. Nothing is copied, and the clone is writable at once. `size` may make it larger.
@@ -55,7 +61,9 @@ class AsyncVolumes(AsyncVolumeOpener):
         """
         from curve_py.client.clones import operations as clone_operations
 
-        return await run_async(self._client, clone_operations.clone(source, name, size, pool))
+        return await run_async(
+            self._client, clone_operations.clone(source, name, size, pool, labels)
+        )
 
     async def import_image(
         self,

@@ -87,7 +87,7 @@ PARAMETERS = {
     "snapshot unschedule": "volume names",
     "trash purge": "names volume_ids everything pool -yes",
     "trash restore": "name volume_id new_name",
-    "volume clone": "source name size pool",
+    "volume clone": "source name size pool label",
     "volume create": "name size stripe_unit stripe_count pool sector_size label encrypted",
     "volume delete": "names -force skip_trash -yes",
     "volume detach": "name -force attachment",
