@@ -42,8 +42,11 @@ def find(curve: Command, volume: str) -> Fields | None:
 
 
 def admit(curve: Command, volume: str, nqn: str) -> Fields:
-    """Waits until the gateways serve the host, and returns the connection for os-brick."""
-    wait = {"allow_host": nqn, "timeout": _GATEWAY_SECONDS}
+    """Waits until the gateways serve the host, and returns the connection for os-brick.
+
+    The host is private, so the writes that it has queued under an earlier admission never arrive.
+    """
+    wait = {"allow_host": nqn, "private": True, "timeout": _GATEWAY_SECONDS}
     try:
         answer = curve.run("gateway export", volume, if_needed=True, **wait)
     except CurveError as error:
@@ -51,12 +54,13 @@ def admit(curve: Command, volume: str, nqn: str) -> Fields:
             raise
         answer = curve.run("gateway allow", volume, **wait)
     export = answer["export"]
+    [admitted] = [host for host in export["hosts"] if host["nqn"] == nqn]
     addresses = (path["address"].rpartition(":") for path in export["paths"])
     return {
         "driver_volume_type": "nvmeof",
         "data": {
-            "target_nqn": export["nqn"],
-            "vol_uuid": export["uuid"],
+            "target_nqn": admitted["subsystem_nqn"],
+            "vol_uuid": admitted["uuid"],
             "portals": [(host.strip("[]"), int(port), "tcp") for host, _, port in addresses],
             "discard": True,
         },
