@@ -8,7 +8,7 @@ from curve_py.base import clock
 from curve_py.base.command_text import command_text
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Operation, Rpc
-from curve_py.errors import CurveTimeoutError, InvalidError
+from curve_py.errors import ConflictError, CurveTimeoutError, InvalidError
 from curve_py.parsing.lists import split_list
 from curve_py.proto import gateway_pb2 as pb
 from curve_py.records.gateways import ExportInfo, GatewayList, export_info, gateway_info
@@ -37,6 +37,17 @@ def _host_messages(hosts: Hosts) -> list[pb.HostAccess]:
     ]
 
 
+def _with_private(asked: Sequence[pb.HostAccess], answer: pb.Export) -> ExportInfo:
+    """Raises ConflictError if a leader of 0.6.0 has ignored that a host was to be private."""
+    shared = {host.nqn for host in answer.hosts if not host.private}
+    if ignored := [host.nqn for host in asked if host.private and host.nqn in shared]:
+        raise ConflictError(
+            f"{ignored[0]} is admitted to '{answer.name}', but not as a private host.",
+            "Upgrade the metaservers, run `curve feature enable`, and allow the host again.",
+        )
+    return export_info(answer)
+
+
 def _names(gateways: Sequence[str]) -> list[str]:
     names = split_list(gateways)
     if gateways and not names:
@@ -60,7 +71,7 @@ def export(
         raw=raw,
         gateways=_names(gateways),
     )
-    return export_info((yield Rpc("CreateExport", request)))
+    return _with_private(request.hosts, (yield Rpc("CreateExport", request)))
 
 
 def get(name: str, wait_seconds: float = 0) -> Operation[ExportInfo]:
@@ -107,7 +118,7 @@ def update(
         gateways=_names(gateways),
         replace=replace,
     )
-    return export_info((yield Rpc("UpdateExport", request, FENCE_SECONDS)))
+    return _with_private(request.allow, (yield Rpc("UpdateExport", request, FENCE_SECONDS)))
 
 
 def unexport(name: str, force: bool) -> Operation[bool]:

@@ -57,7 +57,7 @@ PARAMETERS = {
     "backup keygen": "file",
     "backup restore": "backup name url file key_file size pool rate wait -skip_damaged",
     "gateway export": "volume gateway allow_host any_host host_key controller_key read_only -raw "
-    "timeout wait",
+    "private timeout wait",
     "gateway remove": "names",
     "gateway unexport": "volume -force",
     "key create": "name role output pool project subject",

@@ -11,6 +11,7 @@ from harness.commands.shares import create as create_share
 from harness.commands.shares import reason
 
 from curve_py.records.nvme import HOSTS_MAX
+from metaserver.domain.log_version import LOG_0_6, LOG_0_7, version_of
 from metaserver.domain.results import Reason
 from metaserver.domain.state_file import restore
 from metaserver.features.attachments.commands.attaching import AttachVolume, DetachVolume
@@ -135,6 +136,41 @@ def test_no_valid_epoch_belongs_to_a_gateway_that_knows_too_little(state):
             assert now.active in ("", *now.gateways)
     assert len(epochs) > 500
     assert snapshot(restore([snapshot(state)])) == snapshot(state)
+
+
+@pytest.mark.parametrize("log_version", [LOG_0_6, LOG_0_7])
+def test_a_renewal_hides_no_other_gateway_and_no_readmission(state, log_version):
+    """A gateway keeps its connections from any version of the generation that is renewed."""
+    state.log_version, pick, before, renewal_count = log_version, random.Random(2).choice, None, 0
+    for _ in range(2000):
+        change_something(state, pick)
+        now = state.exports.get(1)
+        if now and now.renews and now != before:
+            renewal_count += 1
+            assert (now.renews, now.active) == (before.generation, before.active)
+            assert now.version == now.generation
+        before = now
+    assert (renewal_count > 50) if log_version == LOG_0_7 else (renewal_count == 0)
+
+
+def test_an_admission_lasts_until_its_host_is_removed_and_never_returns(state):
+    host, seen = ExportHost("n1", private=True), []
+    assert version_of(UpdateExport(b"", 1, (host,))) == LOG_0_7
+    export(state, hosts=(host,))
+    for interrupt in (
+        lambda: update(state, disallow=("n1",)),
+        lambda: update(state, allow=(ExportHost("n1"),)),
+        lambda: (run(state, DeleteExport(new_id(), 1)), export(state)),
+    ):
+        admitted, attachment = state.exports[1].hosts, attach_active(state)
+        update(state, allow=(host,))
+        update(state, allow=(ExportHost("n1"),), keeps_omitted=True)
+        assert (state.exports[1].hosts, state.volumes[1].attachments) == (admitted, (attachment,))
+        seen.append(admitted[0].admission)
+        interrupt()
+        assert not state.volumes[1].attachments
+        update(state, allow=(host,))
+        assert state.exports[1].hosts[0].admission not in (0, *seen)
 
 
 def test_what_takes_no_right_away_keeps_the_attachment(state):
