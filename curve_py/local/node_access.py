@@ -13,6 +13,7 @@ from functools import partial
 from typing import Any
 
 from curve_py.access.key import Key, Role
+from curve_py.base.command_text import command_text
 from curve_py.client import AttachMode, Cluster
 from curve_py.client.access import keys
 from curve_py.client.agent import AgentClient
@@ -46,6 +47,14 @@ def _check_mode(
         )
 
 
+def _check_published(publications: Sequence[PublicationInfo], node_id: str, name: str) -> None:
+    if all(each.node_id != node_id for each in publications):
+        raise ForbiddenError(
+            f"Volume '{name}' is not published to the node {node_id}.",
+            command_text("Publish it first: curve volume publish {} --node {}", name, node_id),
+        )
+
+
 def attach_device(
     directory: ClusterDirectory,
     agent: AgentClient,
@@ -56,9 +65,12 @@ def attach_device(
     steal: bool = False,
     raw: bool = False,
     migrate: bool = False,
+    published: bool = False,
     **options: Any,
 ) -> pb.Device:
-    """As `AgentClient.attach`, with the rights of the command's credential. Raises CurveError."""
+    """As `AgentClient.attach`, with the rights of the command's credential. With `published`, any
+    credential acts as the node's key does. Raises CurveError.
+    """
     attach = partial(
         agent.attach,
         volume_name=volume_name,
@@ -70,17 +82,22 @@ def attach_device(
     )
     with Cluster.connect(directory.path) as cluster:
         held = cluster.credential.held()
-        if isinstance(held, Key) and run(cluster.client, keys.own_key()).role == Role.NODE:
+        if published or (
+            isinstance(held, Key) and run(cluster.client, keys.own_key()).role == Role.NODE
+        ):
             # Only `steal` lets a person use the node's publication.
             publications = cluster.volumes().get(volume_name).publications
-            _check_mode(publications, agent.list().node_id, volume_name, read_only, shared)
+            node_id = agent.list().node_id
+            if published:
+                _check_published(publications, node_id, volume_name)
+            _check_mode(publications, node_id, volume_name, read_only, shared)
             return attach(steal=steal or bool(publications), spares_others=not steal)
         try:
             return attach(steal=steal)
         except (NotFoundError, ForbiddenError):
             volume, node_id = cluster.volumes().get(volume_name), agent.list().node_id
-            published = {each.node_id for each in volume.publications}
-            if node_id in published.union(each.node_id for each in volume.attachments):
+            nodes = {each.node_id for each in volume.publications}
+            if node_id in nodes.union(each.node_id for each in volume.attachments):
                 raise
         # An agent may end a holder of its node that does not begin with "agent ", as a leftover.
         holder = f"agent to be, for {attachment.default_holder()}"

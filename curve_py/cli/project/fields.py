@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Annotated
 
 import typer
@@ -9,6 +10,7 @@ import typer
 from curve_py.cli.completion import Completes
 from curve_py.cli.pool.settings import limit_texts
 from curve_py.parsing.sizes import format_size
+from curve_py.records.pools import PoolInfo
 from curve_py.records.projects import ProjectInfo, ProjectUse
 
 PoolsOption = Annotated[
@@ -50,6 +52,19 @@ def totals(project: ProjectInfo) -> tuple[str, str, str]:
     if project.used_quota_bytes:
         used += f" of {format_size(project.used_quota_bytes)}"
     return volumes, provisioned, used
+
+
+def free_bytes(project: ProjectInfo, pools: Sequence[PoolInfo]) -> dict[str, int | None]:
+    """For each of its pools, the free space that its used quota leaves it. None: not known yet."""
+    used_bytes = sum(each.used_bytes or 0 for each in project.use)
+    free: dict[str, int | None] = {}
+    for pool in pools:
+        if project.pools and pool.name not in project.pools:
+            continue
+        free[pool.name] = pool.free_bytes
+        if pool.free_bytes is not None and project.used_quota_bytes:
+            free[pool.name] = min(pool.free_bytes, max(0, project.used_quota_bytes - used_bytes))
+    return free
 
 
 def pools_text(project: ProjectInfo) -> str:

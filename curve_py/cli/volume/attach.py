@@ -66,6 +66,10 @@ def run(
     shared: SharedOption = False,
     steal: StealOption = False,
     migrate: MigrateOption = False,
+    published: Annotated[
+        bool,
+        typer.Option("--published", help="Use this node's publication, also with an admin's key."),
+    ] = False,
     persist: Annotated[
         bool,
         typer.Option(
@@ -98,6 +102,7 @@ def run(
     """
     check_one_of(read_only=read_only, shared=shared, migrate=migrate)
     check_one_of(steal=steal, migrate=migrate)
+    check_one_of(steal=steal, published=published)
     check_one_of(key_file=key_file, raw=raw)
     if key_file and (persist or partitions):
         raise InvalidError(
@@ -112,6 +117,7 @@ def run(
     options = ["--device-type", str(device_type)] if device_type is not DeviceChoice.AUTO else []
     chosen = {"--read-only": read_only, "--shared": shared, "--steal": steal, "--raw": raw}
     chosen |= {"--migrate": migrate, "--persist": persist, "--partitions": partitions}
+    chosen |= {"--published": published}
     options += [option for option, is_given in chosen.items() if is_given]
     options += ["--key-file", str(key_file)] if key_file else []
     options += ["--read-ahead", read_ahead] if read_ahead else []
@@ -133,6 +139,7 @@ def run(
                     steal=steal,
                     raw=raw or passphrase is not None,
                     migrate=migrate,
+                    published=published,
                     persist=persist,
                     partitions=partitions,
                     read_ahead_bytes=read_ahead_bytes,

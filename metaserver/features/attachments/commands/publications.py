@@ -139,13 +139,21 @@ def need_node(state: MetaState, node_id: str) -> Node:
     node = state.nodes.get(node_id)
     if node is None:
         keys = state.keys.values()
-        if any(k.role is Role.NODE and k.subject == node_id and k.public_keys for k in keys):
+        has_key = any(k.role is Role.NODE and k.subject == node_id and k.public_keys for k in keys)
+        if has_key or _is_host_with_disks(state, node_id):
             return Node(node_id, zone="", registered_at_ms=0)
         remedy = "Check its name. Admit a new node with `curve join-token --node`."
         if state.nodes or not keys:
             remedy += " A node of Kubernetes registers when its CSI driver starts."
         raise RefusedError(Reason.NOT_FOUND, f"There is no node '{node_id}'.", remedy)
     return node
+
+
+def _is_host_with_disks(state: MetaState, node_id: str) -> bool:
+    """The agent of such a host has the cluster's secret, so no key names it."""
+    return state.log_version >= LOG_0_7 and any(
+        each.server == node_id and not each.is_removed for each in state.chunkservers.values()
+    )
 
 
 def _has_most_volumes(state: MetaState, node: Node) -> bool:
