@@ -63,7 +63,7 @@ set_up() {
     mutants) build_native "$CURVE_BUILD/mutants" -DCURVE_MUTANTS=ON -DCURVE_FIO_SOURCE= ;;
     long)
       set_up_pytest nodes unit cluster csi faults deploy
-      tools/install-deps openjdk-17-jre-headless
+      tools/install-deps openjdk-17-jre-headless qemu-system-x86
       install_conda_program postgres postgresql=17
       ;;
     newest) set_up_pytest unit ;;

@@ -164,6 +164,7 @@ install_programs_for() {
   install_minio
   [[ $* != *unit* ]] || install_seaweedfs
   [[ $* != *cluster* ]] || install_chromium
+  [[ $* != *cluster* ]] || tools/install-deps libjson-perl libjson-xs-perl
   [[ $* != *@(unit|cluster)* ]] || tools/install-deps systemd groff-base
   if [[ $* == *cluster* ]] && grep -qx ID=debian /etc/os-release; then tools/fetch-qemu; fi
   [[ $* != *@(deploy|nodes)* ]] || install_helm

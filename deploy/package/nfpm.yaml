@@ -15,6 +15,7 @@ contents:
   - {src: root/usr, dst: /usr, type: tree}
   # `curve join` writes curve.conf, which stays when the package is removed.
   - {src: needrestart.conf, dst: /etc/needrestart/conf.d/curve-package.conf, type: config, packager: deb}
+  - {src: CurvePlugin.pm, dst: /usr/share/perl5/PVE/Storage/Custom/CurvePlugin.pm, packager: deb}
   - {src: completion.zsh, dst: /usr/share/zsh/vendor-completions/_curve, packager: deb}
   - {src: completion.zsh, dst: /usr/share/zsh/site-functions/_curve, packager: rpm}
 

@@ -64,7 +64,8 @@ stage_system_files() {
   done
   install -Dm644 -t "$root/usr/lib/systemd/system-preset" deploy/package/80-curve.preset
   install -Dt "$root/usr/lib/systemd/system-generators" curve_py/host/system/curve-{fstab,volumes}
-  install -m644 -t "$work" curve_py/host/system/needrestart.conf deploy/package/{postinst,prerm,postrm}
+  install -m644 -t "$work" curve_py/host/system/needrestart.conf deploy/package/{postinst,prerm,postrm} \
+    deploy/proxmox/CurvePlugin.pm
   for shell in bash zsh fish; do
     _CURVE_COMPLETE=source_$shell "${python[@]}" "$package/bin/curve" >"$work/completion.$shell"
   done

@@ -116,6 +116,8 @@ def test_a_mounted_volume_outlasts_restarts_an_upgrade_and_the_removal(three, de
         install(host, debs[0])
     assert "complete -o" in one.run("cat /usr/share/bash-completion/completions/curve")
     assert "/usr/share/man/man1/curve-volume-create.1.gz" in one.run("dpkg -L curve")
+    plugin = (ROOT / "deploy/proxmox/CurvePlugin.pm").read_text()
+    assert one.run("cat /usr/share/perl5/PVE/Storage/Custom/CurvePlugin.pm") == plugin
     for name in ("alerts.yaml", "grafana-dashboard.json"):
         in_chart = (ROOT / "deploy/helm/curve/files" / name).read_text()
         assert one.run(f"cat /usr/share/curve/{name}") == in_chart

@@ -1,0 +1,4 @@
+# daemon.pl gives this module its one function, the node's name.
+package PVE::INotify;
+
+1;
