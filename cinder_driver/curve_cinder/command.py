@@ -40,7 +40,7 @@ class Command:
         options |= {"metaservers": ",".join(self.metaservers), "secret": self.key_file}
         line = [self.program, *verb.split(), "--json", *_option_words(options), "--", *arguments]
         done = subprocess.run(
-            ["timeout", "--kill-after=5", str(seconds), *line],
+            ["timeout", "--foreground", "--kill-after=5", str(seconds), *line],
             stdin=subprocess.DEVNULL,
             capture_output=True,
             env={k: v for k, v in os.environ.items() if not k.startswith(("CURVE_", "PYTHON"))},

@@ -287,20 +287,20 @@ class CurveDriver(driver.ManageableVD, driver.ManageableSnapshotsVD, driver.Base
     @coordination.synchronized(_LOCK)
     def terminate_connection(self, volume: Any, connector: Fields | None, **kwargs: Any) -> bool:
         """Returns whether another attachment keeps the host admitted."""
+        name = self._name(volume)
         with reported(volume, clears=False):
             if not connector:
-                exports.remove_all(self._curve, self._name(volume))
+                exports.remove_all(self._curve, name)
                 return False
-            nqn = connector.get("nqn", "")
-            export = exports.find(self._curve, self._name(volume))
+            export = exports.find(self._curve, name)
             connectors = _connectors(volume)
+            nqn = _nqn_of(connector, connectors)
             same_host = [each for each in connectors if each.get("nqn") == nqn]
             # Cinder deletes the attachment that is ending only after this call.
             ending = 0 if volume.status in _READ_BY_CINDER and connector not in same_host else 1
             if len(same_host) > ending:
                 return True
-            if export:
-                exports.remove(self._curve, export, nqn, is_last=connectors == same_host)
+            exports.remove(self._curve, name, export, nqn, is_last=connectors == same_host)
         return False
 
     def create_export(self, context: Any, volume: Any, connector: Fields) -> None:
@@ -415,6 +415,12 @@ def _connectors(volume: Any) -> list[Fields]:
         for each in attachments
         if each.connector or each.attach_status != "reserved"
     ]
+
+
+def _nqn_of(connector: Fields, connectors: list[Fields]) -> str:
+    """The connector that an operator writes for a forced detach may name only the host."""
+    same_name = (each for each in connectors if each.get("host") == connector.get("host"))
+    return next((str(each["nqn"]) for each in (connector, *same_name) if each.get("nqn")), "")
 
 
 def _snapshot_obstacle(snapshot: Fields, is_managed: bool) -> str:

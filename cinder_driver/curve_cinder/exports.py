@@ -46,7 +46,7 @@ def admit(curve: Command, volume: str, nqn: str) -> Fields:
 
     The host is private, so the writes that it has queued under an earlier admission never arrive.
     """
-    wait = {"allow_host": nqn, "private": True, "timeout": _GATEWAY_SECONDS}
+    wait: Fields = {"allow_host": nqn, "private": True, "timeout": _GATEWAY_SECONDS}
     try:
         answer = curve.run("gateway export", volume, if_needed=True, **wait)
     except CurveError as error:
@@ -67,26 +67,34 @@ def admit(curve: Command, volume: str, nqn: str) -> Fields:
     }
 
 
-def remove(curve: Command, export: Fields, nqn: str, *, is_last: bool = False) -> None:
+def remove(
+    curve: Command, volume: str, export: Fields | None, nqn: str, *, is_last: bool = False
+) -> None:
     """Fences the host, and ends the export unless it has other hosts.
 
     With `is_last`, Cinder knows of no other host. One that is not connected either was left by an
-    interrupted call, and goes too.
+    interrupted call, and goes too. Such a call may also have removed this host before its fence
+    was complete, so every case ends with a command that waits for the fence.
     """
+    if export is None:
+        remove_all(curve, volume)
+        return
     admitted = {host["nqn"] for host in export["hosts"]}
     connected = {host for path in export["paths"] for host in path["connected_hosts"]}
     others = (admitted & connected if is_last else admitted) - {nqn}
     if not others:
-        remove_all(curve, export["name"])
+        remove_all(curve, volume)
     elif nqn in admitted:
-        curve.run("gateway disallow", export["name"], nqn)
+        curve.run("gateway disallow", volume, nqn)
+    else:
+        curve.run("gateway disallow", volume, any_host=True)  # changes nothing
 
 
 def withdraw(curve: Command, volume: str, nqn: str) -> None:
     """Undoes an admission that has failed, as far as the cluster answers."""
     with contextlib.suppress(CurveError):
         if export := find(curve, volume):
-            remove(curve, export, nqn)
+            remove(curve, volume, export, nqn)
 
 
 def remove_all(curve: Command, volume: str) -> None:

@@ -11,7 +11,8 @@ import contextlib
 from collections.abc import Iterator
 from typing import Any
 
-from cinder import context, db, exception, objects
+from cinder import context, exception, objects
+from cinder.db import api as db
 
 from curve_cinder.command import CurveError
 

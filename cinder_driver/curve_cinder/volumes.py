@@ -98,7 +98,7 @@ class Volumes:
         if self.cinder_id(volume) != volume_id:
             raise CurveError(
                 "conflict",
-                f"Volume '{name}' lacks the label {LABEL}={volume_id}, so Cinder may not delete it.",
+                f"Volume '{name}' lacks the label {LABEL}={volume_id}, so it is not deleted.",
                 "Give it that label, or unmanage it.",
             )
         if volume["is_exported"]:
