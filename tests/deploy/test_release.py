@@ -13,7 +13,7 @@ from curve_py.base.version import VERSION
 
 FILES = """
     .gitignore README.md curve_py/base/version.py deploy/helm deploy/image docs/guides
-    tools/lib.sh tools/package tools/release
+    tools/lib.sh tools/package tools/release cinder_driver
 """
 RECORD = f"mkdir -p tests/deploy && touch tests/deploy/values-{VERSION}.yaml"
 
@@ -101,6 +101,7 @@ def test_the_next_version_reaches_every_copy_but_not_the_history(run):
     run("tools/release begin v10.0.0 && tools/release check")
     chart = yaml.safe_load(run("cat deploy/helm/curve/Chart.yaml"))
     assert chart["version"] == chart["appVersion"] == "10.0.0"
+    assert '"10.0.0"' in run("cat cinder_driver/curve_cinder/__init__.py")
     assert "curve:10.0.0 " in run("cat deploy/image/Dockerfile")
     assert run("cat CHANGELOG.md").startswith(f"## 10.0.0 (unreleased)\n\n## {VERSION} (")
     assert run("cat docs/history.txt") == f"Since {VERSION}"
