@@ -78,6 +78,8 @@ _PART_MINUTES = {
     "long/cluster/hosts/packages": 30,
     "long/cluster/seams": 20,
     "long/cluster/stories": 20,
+    "long/openstack/tempest": 15,
+    "long/openstack/killed_calls": 12,
     "vm/nvme": 25,
     "vm/machines": 40,
     "kubernetes/life_cycle": 25,
@@ -86,6 +88,7 @@ _PART_MINUTES = {
     "aarch64/image": 25,
 }
 
+_OPENSTACK = ("cinder_driver", "tools/fetch-openstack", "tests/harness/openstack")
 _SEEDS, _SEEDS_PER_PART = 10_000, 1000
 _MUTANT_PARTS = 12
 _GUESTS = (
@@ -175,7 +178,7 @@ def _pytest_parts(root: Path) -> Iterator[Part]:
     in_ci = {line.test for line in CiChoice(root).lines}
     for path, name in _test_files(root, "tests"):
         folder = name.partition("/")[0]
-        covered = (*PRODUCT, path)
+        covered = (*PRODUCT, path, *(_OPENSTACK if folder == "openstack" else ()))
         if folder in ("long", "kubernetes"):
             yield Part(name, covered, (path,))
         elif folder not in ("aarch64", "vm"):
