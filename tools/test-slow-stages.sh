@@ -180,6 +180,7 @@ stage_vm() {
   [ "$guest" = "$1" ] || options+=(--newest)
   [ "$guest" = nbd ] || options+=("--$guest")
   [[ $1 != @(newest-*|ublk*) ]] || is_debian_12 || unavailable "its kernel is fetched only on Debian 12"
+  [ "$1" != os-brick ] || is_debian_12 || unavailable "it takes Cinder from Debian 12"
   tools/vm-test "${options[@]}" "${@:2}"
 }
 

@@ -207,6 +207,7 @@ def _guest_parts(root: Path) -> Iterator[Part]:
     covered = (*PRODUCT, "tests/vm", "tools/vm-test")
     for guest in _GUESTS:
         yield Part(f"vm/{guest}", covered, (guest,))
+    yield Part("vm/os-brick", (*covered, "cinder_driver", "tools/fetch-openstack"), ("os-brick",))
     for path, name in _test_files(root, "tests/vm/share"):
         yield Part(f"vm/share/{name}", covered, ("share", "-k", Path(path).name))
     # Only these tests meet what the newest kernel's NFS client adds: directory delegations.

@@ -49,10 +49,10 @@ class Fio:
         self.finish()
 
 
-def write_through(disk: Disk, fault: Callable[[], object], what: str) -> None:
+def write_through(disk: Disk, fault: Callable[[], object], what: str, *options: str) -> None:
     """Causes a fault while fio writes, and prints the pause."""
     before, size_bytes = disk.written_bytes(), 64 * MIB
-    fio = Fio(disk.host, disk.path, size_bytes, "--bssplit=4k/70:16k/15:64k/15")
+    fio = Fio(disk.host, disk.path, size_bytes, *(options or ["--bssplit=4k/70:16k/15:64k/15"]))
     eventually_in_guest(
         lambda: disk.written_bytes() > before + MIB or not fio.is_running(),
         "writes",
