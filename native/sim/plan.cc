@@ -53,6 +53,7 @@ void short_clocks(Plan& plan, Random& random) {
       plan.server.raft.election_min_ns + random.between(5, 60) * kMillisecond;
 }
 
+// All kinds of faults, or a random few.
 void mixed(Plan& plan, Random& random) {
   plan.faults.weight = kMixed;
   // Some runs know few kinds of faults, so that each of them also meets an otherwise busy system.
@@ -67,6 +68,7 @@ void mixed(Plan& plan, Random& random) {
   plan.load.think_ns_max = random.between(1, 20) * kMillisecond;
 }
 
+// Leaders that are paused or cut off for about one lease.
 void leases(Plan& plan, Random& random) {
   plan.faults.weight = kLeases;
   few_copysets(plan, random);
@@ -93,6 +95,7 @@ void leases(Plan& plan, Random& random) {
   plan.client.request_timeout_ns = 0;  // each client its own
 }
 
+// Exclusive attaches while the old client keeps writing.
 void fencing(Plan& plan, Random& random) {
   plan.faults.weight = kFencing;
   few_copysets(plan, random);
@@ -107,6 +110,7 @@ void fencing(Plan& plan, Random& random) {
   plan.world.disk.write_ns_max = random.between(1, 30) * kMillisecond;
 }
 
+// Broken connections whose bytes arrive late.
 void retries(Plan& plan, Random& random) {
   plan.faults.weight = kRetries;
   few_copysets(plan, random);
@@ -124,6 +128,7 @@ void retries(Plan& plan, Random& random) {
   plan.load.think_ns_max = random.between(1, 4) * kMillisecond;
 }
 
+// A small WAL that wraps around, and power cuts of all stores.
 void log(Plan& plan, Random& random) {
   plan.faults.weight = kLog;
   plan.faults.interval_ns = random.between(100, 600) * kMillisecond;
@@ -241,6 +246,7 @@ void use_up_reserves(Plan& plan, Random& random) {
   if (random.chance(0.6)) plan.trim_interval_ns = random.between(100, 1000) * kMillisecond;
 }
 
+// Nearly full stores of unequal size.
 void space(Plan& plan, Random& random) {
   plan.faults.weight = kMixed;
   plan.faults.interval_ns = random.between(200, 800) * kMillisecond;
@@ -291,6 +297,7 @@ void scatter(Plan& plan, Random& random) {
   plan.client.space_wait_ns = random.between(200, 1000) * kMillisecond;
 }
 
+// EIO, bit flips, lost writes and continuous scrub.
 void disk(Plan& plan, Random& random) {
   plan.faults.weight = kDisk;
   plan.payload_bytes_max = 16 * 1024;

@@ -16,8 +16,7 @@ inline constexpr uint32_t kNamespaceId = 1, kAnaGroup = 1;  // a subsystem has o
 inline constexpr uint32_t kTransferBytesMax = kIoBytesMax;
 inline constexpr uint32_t kCapsuleDataBytesMax = 16 * 1024;
 inline constexpr uint16_t kQueueEntriesMax = 128;
-inline constexpr uint16_t kIoQueuesMax =
-    8;  // one thread serves them, so more only cost connections
+inline constexpr uint16_t kIoQueuesMax = 8;  // one thread serves them all, so more gain nothing
 inline constexpr uint8_t kEventRequestsMax = 4;
 inline constexpr uint16_t kSlots = 15, kControllersPerSlot = 4096;
 inline constexpr uint32_t kConnectionsMax = 4096;
