@@ -342,7 +342,7 @@ class CurveDriver(driver.ManageableVD, driver.ManageableSnapshotsVD, driver.Base
             {
                 **_entry(each["name"], each, self._volumes.obstacle(each)),
                 "cinder_id": ids.get(self._volumes.cinder_id(each)),
-                "extra_info": f"pool {each['pool']}",
+                "extra_info": {"pool": each["pool"]},
             }
             for each in volumes
         ]

@@ -122,7 +122,6 @@ def test_a_forced_detach_fences_the_named_host_or_else_all(user, site):
 
 
 def test_an_unfit_connector_is_refused_with_the_remedy(user, site):
-    volume = user.create(volume_type=user.new_type(multiattach="<is> True"))
     for change, named in (
         ({"multipath": False}, "volume_use_multipath"),
         ({"nvme_native_multipath": False}, "nvme_core.multipath=Y"),
@@ -130,10 +129,11 @@ def test_an_unfit_connector_is_refused_with_the_remedy(user, site):
         ({"nqn": f"{A['nqn']},{B['nqn']}"}, "valid nqn"),
         ({"nqn": "--allow-any-host"}, "valid nqn"),
     ):
+        volume = user.create()  # Cinder keeps a refused volume reserved, until Nova frees it
         answer = user.try_to_attach(volume, A | change)
         assert not answer.is_success
         assert named in answer.text + str(user.show(volume)["metadata"])
-    assert site.hosts(volume) is None
+        assert site.hosts(volume) is None
 
 
 def test_a_volume_in_use_changes_its_pool_limits_and_size(user, site):
