@@ -16,7 +16,7 @@ from cinder.volume import configuration, driver, volume_types, volume_utils
 from oslo_config import cfg
 from oslo_log import log
 
-from curve_cinder import __version__, exports
+from curve_cinder import __version__, attachments, exports
 from curve_cinder.command import Command, CurveError, Fields
 from curve_cinder.failures import reported
 from curve_cinder.limits import limits_of
@@ -43,8 +43,6 @@ OPTIONS = [
 ]
 cfg.CONF.register_opts(OPTIONS, group=configuration.SHARED_CONF_GROUP)
 
-# In these states Cinder reads a volume that may be in use, and records no attachment for that.
-_READ_BY_CINDER = ("uploading", "backing-up")
 _LOCK = "curve-{volume.name_id}"
 
 
@@ -275,10 +273,12 @@ class CurveDriver(driver.ManageableVD, driver.ManageableSnapshotsVD, driver.Base
             except CurveError as error:
                 # Cinder terminates no connection that has failed. An attachment without a
                 # connector, from the API before 3.27, may be this host's.
-                is_known = any(each.get("nqn", nqn) == nqn for each in _connectors(volume))
+                present = attachments.connectors(volume)
+                is_known = any(each.get("nqn", nqn) == nqn for each in present)
                 if not is_known and error.kind != "unavailable":
                     exports.withdraw(self._curve, self._name(volume), nqn)
                 raise
+        attachments.tag(connector)
         if volume.provider_geometry:
             physical, logical = volume.provider_geometry.split()
             connection["data"].update(physical_block_size=physical, logical_block_size=logical)
@@ -293,15 +293,14 @@ class CurveDriver(driver.ManageableVD, driver.ManageableSnapshotsVD, driver.Base
                 exports.remove_all(self._curve, name)
                 return False
             export = exports.find(self._curve, name)
-            connectors = _connectors(volume)
-            nqn = _nqn_of(connector, connectors)
+            connectors = attachments.connectors(volume)
+            nqn = attachments.nqn_of(connector, connectors)
             same_host = [each for each in connectors if each.get("nqn") == nqn]
-            # Cinder deletes the attachment that is ending only after this call.
-            ending = 0 if volume.status in _READ_BY_CINDER and connector not in same_host else 1
-            if len(same_host) > ending:
-                return True
-            exports.remove(self._curve, name, export, nqn, is_last=connectors == same_host)
-        return False
+            is_shared = len(same_host) > int(attachments.ends_one(volume, connector, same_host))
+            if not is_shared:
+                exports.remove(self._curve, name, export, nqn, is_last=connectors == same_host)
+            attachments.note_terminated(volume, connector)
+        return is_shared
 
     def create_export(self, context: Any, volume: Any, connector: Fields) -> None:
         """An export begins with its first host."""
@@ -404,23 +403,6 @@ def _geometry(volume: Fields) -> Fields:
 
 def _short_name(snapshot: Any) -> str:
     return snapshot.provider_id or f"snapshot-{snapshot.id}"
-
-
-def _connectors(volume: Any) -> list[Fields]:
-    """Those of the present attachments; the object's own list may be older than the lock."""
-    admin = contexts.get_admin_context()
-    attachments = objects.VolumeAttachmentList.get_all_by_volume_id(admin, volume.id)
-    return [
-        each.connector or {}
-        for each in attachments
-        if each.connector or each.attach_status != "reserved"
-    ]
-
-
-def _nqn_of(connector: Fields, connectors: list[Fields]) -> str:
-    """The connector that an operator writes for a forced detach may name only the host."""
-    same_name = (each for each in connectors if each.get("host") == connector.get("host"))
-    return next((str(each["nqn"]) for each in (connector, *same_name) if each.get("nqn")), "")
 
 
 def _snapshot_obstacle(snapshot: Fields, is_managed: bool) -> str:

@@ -137,6 +137,17 @@ def test_attaching_and_detaching(calls, stubborn, site, written):
     assert not site.names()
 
 
+def test_two_attachments_of_a_host_are_deleted_at_once(calls, site, written):
+    """Cinder's API deletes their records only after both calls of the volume manager."""
+    volume_id, host = written(), connector("a", mountpoint="/dev/vdb")
+    first, second = (calls(f"attach('{volume_id}', {host})") for _ in range(2))
+    for _ in range(2):  # a repetition must not count as the other attachment
+        calls(f"manager.attachment_delete(admin, '{first}', volume('{volume_id}'))")
+        assert site.hosts(volume_id) == {host["nqn"]}
+    calls(f"manager.attachment_delete(admin, '{second}', volume('{volume_id}'))")
+    assert site.hosts(volume_id) is None
+
+
 def test_an_upload_does_not_fence_an_instance_on_the_same_host(calls, site, written):
     volume_id, instance = written(), connector("a", mountpoint="/dev/vdb")
     volume = f"volume('{volume_id}')"

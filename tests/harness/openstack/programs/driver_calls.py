@@ -32,9 +32,11 @@ migration.db_sync()
 rpc.init(config.CONF)
 coordination.COORDINATOR.start()
 admin = context.get_admin_context()
-driver = VolumeManager(host="cloud@curve", service_name="curve").driver
+manager = VolumeManager(host="cloud@curve", service_name="curve")
+driver = manager.driver
 driver.do_setup(admin)
 driver.check_for_setup_error()
+driver.set_initialized()
 OWNER = {"project_id": "tests", "user_id": "tests"}
 
 
@@ -71,6 +73,14 @@ def new_snapshot(volume_id):
 def new_attachment(volume_id, connector):
     fields = {"volume_id": volume_id, "attach_status": "attached", "connector": connector}
     objects.VolumeAttachment(admin, **fields).create()
+
+
+def attach(volume_id, connector):
+    """Goes through the volume manager, as Cinder's API does. Returns the attachment's id."""
+    attachment = objects.VolumeAttachment(admin, volume_id=volume_id, attach_status="reserved")
+    attachment.create()
+    manager.attachment_update(admin, volume(volume_id), connector, attachment.id)
+    return attachment.id
 
 
 def impatient(seconds):
