@@ -55,6 +55,11 @@ def _admitted(before: Export | None, after: Export, version: int) -> tuple[Expor
     )
 
 
+def readmitted(export: Export, version: int) -> Export:
+    """With a new admission for each private host, for a state that may lack its removal."""
+    return replace(export, hosts=_admitted(None, export, version))
+
+
 def end_export(state: MetaState, volume_id: int) -> None:
     _fence(state, volume_id)
     state.drop_export(volume_id)

@@ -15,6 +15,7 @@ from collections import Counter
 from collections.abc import Iterator
 from itertools import starmap
 
+from curve_py.base.version import release_of
 from curve_py.errors import (
     ConflictError,
     ExistsError,
@@ -36,7 +37,7 @@ from metaserver.features.gateways.commands.gateways import (
     missing_gateways,
 )
 from metaserver.features.gateways.heartbeats import GatewayHeartbeats, GatewayState
-from metaserver.features.gateways.records import Export, Gateway
+from metaserver.features.gateways.records import Export, ExportHost, Gateway
 from metaserver.service.metaserver import Metaserver
 from metaserver.service.passes import Pace, on_change, repeat, until
 
@@ -46,6 +47,7 @@ _POLL_SECONDS = 0.5
 _ATTACHING_POLL_SECONDS = 0.1  # so that the gateway soon reports that it has attached
 _PASS_SECONDS = 0.2
 _DISCONNECT_SECONDS = 1.5  # until a gateway has reported that a host has disconnected
+_PRIVATE_HOSTS_VERSION = "0.7.0"
 
 
 class Gateways:
@@ -108,6 +110,20 @@ class Gateways:
         if not up:
             raise NoPlacementError("No gateway is up.", START_ONE)
         return up
+
+    def servable(self, hosts: tuple[ExportHost, ...]) -> tuple[ExportHost, ...]:
+        """Raises ConflictError for a private host while a gateway is too old. That one would
+        report the export as ready without the host's subsystem, and could take any export over.
+        """
+        for name in self._replicator.state.gateways if any(h.private for h in hosts) else ():
+            last = self.heartbeats.servers.get(name)
+            if last and release_of(last.version) < release_of(_PRIVATE_HOSTS_VERSION):
+                raise ConflictError(
+                    f"Gateway {name} has version {last.version:.20}, and a private host needs "
+                    f"{_PRIVATE_HOSTS_VERSION} or later.",
+                    "Upgrade all gateways first (docs/guides/upgrading.md).",
+                )
+        return hosts
 
     async def wait_ready(self, volume_id: int, seconds: float) -> None:
         def is_settled() -> bool:

@@ -64,7 +64,7 @@ class GatewayCalls(Calls):
             CreateExport(
                 request_id=request_id_of(request.header),
                 volume_id=volume.volume_id,
-                hosts=hosts_of(request.hosts),
+                hosts=self._gateways.servable(hosts_of(request.hosts)),
                 any_host=request.any_host,
                 read_only=request.read_only,
                 gateways=names_of(request.gateways),
@@ -80,7 +80,7 @@ class GatewayCalls(Calls):
             PublishExport(
                 request_id=command.request_id,
                 publication=replace(command, request_id=b"", publications_max=PUBLICATIONS_MAX),
-                host=host_of(host),
+                host=self._gateways.servable((host_of(host),))[0],
                 up=self._candidates(volume),
             )
         )
@@ -128,7 +128,7 @@ class GatewayCalls(Calls):
         command = UpdateExport(
             request_id=request_id_of(request.header),
             volume_id=self._export_of(volume).volume_id,
-            allow=hosts_of(request.allow),
+            allow=self._gateways.servable(hosts_of(request.allow)),
             disallow=tuple(map(parse_host_nqn, request.disallow)),
             sets_any_host=request.HasField("any_host"),
             any_host=request.any_host,

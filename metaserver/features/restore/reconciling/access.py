@@ -11,6 +11,7 @@ from collections.abc import Iterator, Set
 from dataclasses import replace
 
 from curve_py.base.command_text import command_text
+from metaserver.domain.export_fencing import readmitted
 from metaserver.domain.key_scope import has_lost_volume
 from metaserver.domain.limits import TRASH_SECONDS_MAX
 from metaserver.domain.reach import reached_copysets
@@ -99,11 +100,15 @@ def restart_exports(state: MetaState) -> Iterator[Difference]:
             state.drop_export(export.volume_id)
             continue
         version = state.next_version()
-        state.put_export(replace(export, generation=version, version=version, renews=0))
+        restarted = replace(export, generation=version, version=version, renews=0)
+        state.put_export(readmitted(restarted, version))
+        text = f"The export of '{volume.name}' admits the hosts that it is last known to have had."
+        if any(host.private for host in export.hosts):
+            text += " Its private hosts have new subsystems, and must connect again."
         yield Difference(
             "export_restored",
             volume.name,
-            f"The export of '{volume.name}' admits the hosts that it is last known to have had.",
+            text,
             command_text("Check them with `curve gateway show {}`.", volume.name),
         )
 

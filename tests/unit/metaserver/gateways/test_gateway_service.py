@@ -111,6 +111,19 @@ def publication():
     )
 
 
+async def test_a_private_host_needs_gateways_that_know_such_hosts(bed):
+    private = NvmeHost(HOST, private=True)
+    await bed.start("a")
+    await bed.cluster.call("GatewayHeartbeat", heartbeat("b", version="0.6.0"))
+    with pytest.raises(errors.ConflictError, match=r"Gateway b has version 0\.6\.0"):
+        await bed.gateways.export("v", hosts=[private])
+    await bed.gateways.export("v", hosts=[HOST])
+    with pytest.raises(errors.ConflictError, match="Upgrade all gateways"):
+        await bed.gateways.update("v", allow=[private])
+    await bed.cluster.call("GatewayHeartbeat", heartbeat("b", version="0.7.0"))
+    assert (await bed.gateways.update("v", allow=[private])).hosts[0].private
+
+
 async def test_a_name_belongs_to_one_process(cluster):
     await cluster.call("GatewayHeartbeat", heartbeat("a"))
     twin = heartbeat("a", instance_id=os.urandom(16), address="127.0.0.1:2")

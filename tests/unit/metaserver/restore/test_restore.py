@@ -55,7 +55,7 @@ from metaserver.features.attachments.maps import Maps
 from metaserver.features.attachments.records import AttachMode, Fence, Publication
 from metaserver.features.chunkservers.foreign_stores import ForeignStores
 from metaserver.features.clones.commands.loads import LoadVolume
-from metaserver.features.gateways.records import Export
+from metaserver.features.gateways.records import Export, ExportHost
 from metaserver.features.members.records import Agreement
 from metaserver.features.pools.commands import ConfirmFormed, DeletePool, UpdatePool
 from metaserver.features.pools.records import PoolSettings, VolumeIds
@@ -416,6 +416,15 @@ def test_a_later_load_fails_and_keeps_its_base(scene):
     assert state.volumes[8].size_bytes == 5 * CHUNK_BYTES
     assert state.load_of(8).state is TransferState.FAILED
     assert 9 not in {*state.deletions, *state.snapshots.hidden}
+
+
+def test_a_private_host_does_not_get_the_subsystem_of_the_backup(scene):
+    """It may have been removed since, and would reconnect with its queued writes."""
+    shared = ExportHost("n2")
+    scene.backup.put_export(Export(1, (ExportHost("n1", private=True, admission=5), shared)))
+    private, other = scene.restored()[0].exports[1].hosts
+    assert (private.private, other) == (True, shared)
+    assert private.admission > 10**6
 
 
 def test_stale_permissions_and_orders_of_shares_and_exports_end(scene):
