@@ -137,8 +137,19 @@ class CurveDriver(driver.ManageableVD, driver.ManageableSnapshotsVD, driver.Base
 
     # Volumes. Their names contain `name_id`, which follows the data when Cinder migrates them.
 
+    def _id(self, volume: Any) -> str:
+        self._volumes.check_location(volume.name_id, volume.provider_location or "")
+        return str(volume.name_id)
+
     def _name(self, volume: Any) -> str:
-        return self._volumes.name(volume.name_id)
+        return self._volumes.name(self._id(volume))
+
+    def _record(self, volume: Any, found: Fields) -> Fields:
+        """A managed volume, and so its clones, may have sectors of 4 KiB, which guests must see."""
+        return {
+            "provider_location": self._volumes.name(volume.name_id),
+            "provider_geometry": f"{found['sector_bytes']} {found['sector_bytes']}",
+        }
 
     def _create(self, volume: Any, source: str = "") -> Fields:
         with reported(volume):
@@ -147,7 +158,7 @@ class CurveDriver(driver.ManageableVD, driver.ManageableSnapshotsVD, driver.Base
             made = self._volumes.clone(source, *shape) if source else self._volumes.create(*shape)
             if any(limits.values()):
                 self._volumes.limit(volume.name_id, limits)
-        return _geometry(made)
+        return self._record(volume, made)
 
     def create_volume(self, volume: Any) -> Fields:
         return self._create(volume)
@@ -167,9 +178,10 @@ class CurveDriver(driver.ManageableVD, driver.ManageableSnapshotsVD, driver.Base
         # Cinder also calls this after a failed creation, whose cause must stay.
         with reported(volume, clears=False):
             if volume.status == "error_managing_deleting":  # the data was never Cinder's
-                self._volumes.release(volume.name_id)
+                self._volumes.release(self._id(volume))
             else:
-                self._volumes.delete(volume.name_id)
+                self._volumes.delete(self._id(volume))
+                self._volumes.delete_policy_snapshots(volume.name_id)
 
     def retype(self, context: Any, volume: Any, new_type: Any, diff: Any, host: Any) -> bool:
         old_pool, pool = _pool(volume.host), _pool(host["host"])
@@ -287,8 +299,8 @@ class CurveDriver(driver.ManageableVD, driver.ManageableSnapshotsVD, driver.Base
     @coordination.synchronized(_LOCK)
     def terminate_connection(self, volume: Any, connector: Fields | None, **kwargs: Any) -> bool:
         """Returns whether another attachment keeps the host admitted."""
-        name = self._name(volume)
         with reported(volume, clears=False):
+            name = self._name(volume)
             if not connector:
                 exports.remove_all(self._curve, name)
                 return False
@@ -326,12 +338,12 @@ class CurveDriver(driver.ManageableVD, driver.ManageableSnapshotsVD, driver.Base
             self._volumes.limit(volume.name_id, limits)
             if found["size_bytes"] % GIB:
                 self._volumes.resize(volume.name_id, whole_gib(found["size_bytes"]))
-        return _geometry(found)
+        return self._record(volume, found)
 
     @coordination.synchronized(_LOCK)
     def unmanage(self, volume: Any) -> None:
         with reported(volume):
-            self._volumes.release(volume.name_id)
+            self._volumes.release(self._id(volume))
 
     def get_manageable_volumes(self, cinder_volumes: Any, *page: Any) -> Any:
         ids = {volume.name_id: volume.id for volume in cinder_volumes}
@@ -369,8 +381,8 @@ class CurveDriver(driver.ManageableVD, driver.ManageableSnapshotsVD, driver.Base
         """Only Cinder's database said that the snapshot was Cinder's."""
 
     def get_manageable_snapshots(self, cinder_snapshots: Any, *page: Any) -> Any:
-        ids = {self._snapshot_name(snapshot): snapshot.id for snapshot in cinder_snapshots}
         with reported():
+            ids = {self._snapshot_name(snapshot): snapshot.id for snapshot in cinder_snapshots}
             snapshots = self._curve.run("snapshot list")["snapshots"]
         entries = []
         for each in snapshots:
@@ -394,11 +406,6 @@ def _limits(type_id: str | None) -> dict[str, int]:
 
 def _gib_or_unknown(size_bytes: int | None) -> float | str:
     return "unknown" if size_bytes is None else round(size_bytes / GIB, 2)
-
-
-def _geometry(volume: Fields) -> Fields:
-    """A managed volume, and so its clones, may have sectors of 4 KiB, which the guest must see."""
-    return {"provider_geometry": f"{volume['sector_bytes']} {volume['sector_bytes']}"}
 
 
 def _short_name(snapshot: Any) -> str:

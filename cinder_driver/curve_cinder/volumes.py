@@ -21,6 +21,7 @@ LABEL = "cinder.volume"
 _ENCRYPTION_LABEL = "encryption"
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}")
 _GROUP_COPY = "cinder-group-copy-"  # begins the snapshots that exist while a group is cloned
+_POLICY = "policy:"  # begins the name of a schedule that a policy gives
 
 
 def whole_gib(size_bytes: int) -> int:
@@ -46,6 +47,19 @@ class Volumes:
 
     def name(self, volume_id: str) -> str:
         return f"{self.project}.volume-{volume_id}"
+
+    def check_location(self, volume_id: str, location: str) -> None:
+        """With another project's key, every volume would seem to be deleted and fenced already.
+
+        `location` is the name that the volume got. During a migration, it may be another volume's.
+        """
+        project, _, its_id = location.rpartition(".volume-")
+        if its_id == volume_id and project != self.project:
+            raise CurveError(
+                "conflict",
+                f"The volume is in project '{project}', but the key is of '{self.project}'.",
+                "Correct curve_key_file, and restart cinder-volume.",
+            )
 
     def cinder_id(self, volume: Fields) -> str | None:
         """None unless the volume is Cinder's. A restored backup has the label, but not the name."""
@@ -108,8 +122,27 @@ class Volumes:
             self.delete_snapshots([each for each in names if f"@{_GROUP_COPY}" in each])
         self.curve.run("volume delete", name, if_needed=True)
 
+    def delete_policy_snapshots(self, volume_id: str) -> None:
+        """Those of a deleted volume never expire, and Cinder does not know them. Like a schedule,
+        this spares one that is attached or offered.
+        """
+        self.delete_snapshots(
+            [
+                each["name"]
+                for each in self.snapshots(self.name(volume_id))
+                if each["volume_deleted"]
+                and each["schedule"].startswith(_POLICY)
+                and not (each["attachment_count"] or each["offered_to"])
+            ]
+        )
+
     def snapshots(self, volume_name: str) -> list[Fields]:
-        return list(self.curve.run("snapshot list", volume_name)["snapshots"])
+        try:
+            return list(self.curve.run("snapshot list", volume_name)["snapshots"])
+        except CurveError as error:
+            if error.kind != "not_found":
+                raise
+        return []
 
     def take_snapshots(self, names: Sequence[str]) -> None:
         """They all show the same moment."""

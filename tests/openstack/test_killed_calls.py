@@ -11,6 +11,7 @@ from harness.openstack import installations
 from harness.openstack.calls import running_calls
 from harness.openstack.site import connector, name_of
 from harness.programs.pauses import paused
+from harness.wait import eventually
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
@@ -158,6 +159,33 @@ def test_an_upload_does_not_fence_an_instance_on_the_same_host(calls, site, writ
     assert site.hosts(volume_id) == {instance["nqn"]}
 
 
+def test_a_deleted_volume_leaves_no_snapshot_of_a_policy(calls, site, written):
+    volume_id = written()
+    by_hand = f"{name_of(volume_id)}@kept"
+    site.curve(f"snapshot create {by_hand}")
+    site.curve("policy create nightly --all --every 1d")
+    site.curve("policy run nightly")
+    eventually(lambda: len(site.names()) == 3)
+    deleting = f"driver.delete_volume(volume('{volume_id}'))"
+    assert "killed" in calls.attempt(deleting, 3)  # after the volume
+    assert len(site.names()) == 2
+    calls(deleting)
+    assert site.names() == {by_hand}
+    site.curve("policy delete nightly")
+
+
+def test_the_key_of_another_project_reports_no_false_success(calls, site):
+    volume_id = calls("new_volume()")
+    volume, key = f"volume('{volume_id}')", site.cluster.directory / "lab.key"
+    site.curve("project create lab")
+    site.curve(f"key create lab --role provisioner --project lab --output {key}")
+    calls(f"bool(db.volume_update(admin, '{volume_id}', driver.create_volume({volume})))")
+    for call in (f"delete_volume({volume})", f"terminate_connection({volume}, None)"):
+        assert "Correct curve_key_file" in calls.error(f"with_key('{key}').{call}")
+    calls(f"driver.delete_volume({volume})")
+    assert not site.names()
+
+
 def test_a_consistent_group(calls, stubborn, site, written):
     sources = [written(), written()]
     group = f"group('{calls('new_consistent_group()')}')"
@@ -203,7 +231,7 @@ def test_managing_never_costs_the_data(calls, stubborn, site):
 
     volume_id = calls("new_volume()")
     managing = f"driver.manage_existing(volume('{volume_id}'), {{'source-name': '{name}'}})"
-    assert stubborn(managing) == {"provider_geometry": "4096 4096"}
+    assert stubborn(managing)["provider_geometry"] == "4096 4096"
     assert site.volume(volume_id).size_bytes == GIB
     taking = (
         f"driver.manage_existing(volume(new_volume()), {{'source-name': '{name_of(volume_id)}'}})"

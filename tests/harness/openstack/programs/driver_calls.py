@@ -89,6 +89,12 @@ def impatient(seconds):
     return driver
 
 
+def with_key(key_file):
+    config.CONF.set_override("curve_key_file", key_file, "curve")
+    driver.do_setup(admin)
+    return driver
+
+
 def new_consistent_group():
     kind = group_types.create(admin, "one", {"consistent_group_snapshot_enabled": "<is> True"})
     return db.group_create(admin, {"group_type_id": kind["id"], **OWNER})["id"]
