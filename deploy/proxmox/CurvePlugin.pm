@@ -6,7 +6,7 @@
 #
 # Invariants: it steals only a volume that Proxmox has moved to this node. It admits two writers
 # only during a migration. It forces nothing else. It touches only the disks of its project, and
-# only its own snapshots of them. Every call may block, but has a time limit.
+# no snapshot that was taken by hand. Every call may block, but has a time limit.
 
 package PVE::Storage::Custom::CurvePlugin;
 
@@ -32,7 +32,7 @@ our $PROGRAM = '/usr/bin/curve';
 our $PVE_FOLDER = '/etc/pve';
 our $LINK_FOLDER = '/run/curve-proxmox';
 our $CALL_SECONDS = 50;    # Proxmox ends a call that holds a storage's lock after 60 s.
-our $STATUS_SECONDS = 3;   # One daemon polls all storages in turn.
+our $STATUS_SECONDS = 10;  # One daemon polls all storages in turn.
 
 my ($API_MIN, $API_MAX) = (12, 17);
 my $DISK_NAME = qr/(vm|base)-([0-9]+)-[A-Za-z0-9._-]+/;
@@ -76,7 +76,8 @@ sub output_of {
 }
 
 # Returns the command's JSON, or dies with Curve's cause and remedy. The options are `key` (a file;
-# without it, the host's own key applies), `seconds`, and `if_exists` (returns undef if not found).
+# without it, the host's own key applies), `seconds`, `if_exists` (returns undef if not found), and
+# `if_in_use` (the remedy of a conflict, in place of one with options that Proxmox does not have).
 sub curve {
     my ($words, %option) = @_;
     my @key = $option{key} ? ('--secret', $option{key}) : ();
@@ -88,6 +89,7 @@ sub curve {
     }
     my $error = $answer->{error} or return $answer;
     return undef if $option{if_exists} && $error->{kind} eq 'not_found';
+    $error->{remedy} = $option{if_in_use} if $option{if_in_use} && $error->{kind} eq 'conflict';
     die encode('UTF-8', join(' ', 'Curve:', grep { $_ } @$error{qw(message remedy)})) . "\n";
 }
 
@@ -197,7 +199,17 @@ sub options {
     };
 }
 
-# Replaces the storage's key, but only by one that works for its project.
+# Returns the free bytes of the storage's pool, from the answer of `curve project show`.
+sub free_bytes {
+    my ($scfg, $shown) = @_;
+    my $project = $shown->{project};
+    my $pool = $scfg->{'curve-pool'} // $project->{pools}[0] // 'default';
+    die "Curve: project '$project->{name}' has no pool '$pool'. See: curve project show\n"
+        if !exists $shown->{free_bytes}{$pool};
+    return whole($shown->{free_bytes}{$pool} // 0);
+}
+
+# Replaces the storage's key, but only by one that works for its project and pool.
 sub store_key {
     my ($storeid, $scfg, $key) = @_;
     die "Curve: the storage needs its project's key. Name the key's file with --keyring.\n"
@@ -211,9 +223,11 @@ sub store_key {
         print {$handle} $key;
         close $handle or die "Curve: $fresh cannot be written: $!\n";
         my $project = project_of($storeid, $scfg);
-        my $own = curve([qw(project show)], key => $fresh)->{project}{name};
+        my $shown = curve([qw(project show)], key => $fresh);
+        my $own = $shown->{project}{name};
         die "Curve: the key is of project '$own', not '$project'. Give --curve-project $own.\n"
             if $own ne $project;
+        free_bytes($scfg, $shown);
         rename $fresh, $file or die "Curve: $file cannot be replaced: $!\n";
     };
     my $error = $@;
@@ -237,8 +251,12 @@ sub on_add_hook {
 # This hook of API 12 gets only the changed properties.
 sub on_update_hook {
     my ($class, $storeid, $changes, %sensitive) = @_;
-    store_key($storeid, PVE::Storage::config()->{ids}{$storeid}, $sensitive{keyring})
-        if exists $sensitive{keyring};
+    my $scfg = { %{ PVE::Storage::config()->{ids}{$storeid} }, %$changes };
+    if (exists $sensitive{keyring}) {
+        store_key($storeid, $scfg, $sensitive{keyring});
+    } elsif (exists $changes->{'curve-pool'}) {
+        free_bytes($scfg, as_project($storeid, qw(project show)));
+    }
     return;
 }
 
@@ -258,12 +276,8 @@ sub activate_storage {
 sub status {
     my ($class, $storeid, $scfg) = @_;
     my $shown = curve([qw(project show)], key => key_file($storeid), seconds => $STATUS_SECONDS);
-    my $project = $shown->{project};
-    my $pool = $scfg->{'curve-pool'} // $project->{pools}[0] // 'default';
-    die "Curve: project '$project->{name}' has no pool '$pool'. See: curve project show\n"
-        if !exists $shown->{free_bytes}{$pool};
-    my $free = whole($shown->{free_bytes}{$pool} // 0);
-    my $used = sum0 map { whole($_->{used_bytes} // 0) } @{ $project->{use} };
+    my $free = free_bytes($scfg, $shown);
+    my $used = sum0 map { whole($_->{used_bytes} // 0) } @{ $shown->{project}{use} };
     return ($free + $used, $free, $used, 1);
 }
 
@@ -342,8 +356,9 @@ sub uses_of {
 # Curve refuses this while the node's agent runs and has the device.
 sub unpublish {
     my ($storeid, $name, $node) = @_;
-    as_project($storeid, qw(volume unpublish), checked($name, 'volume name'),
-        '--node', checked($node, 'node name'), '--if-needed');
+    ($name, $node) = (checked($name, 'volume name'), checked($node, 'node name'));
+    curve([qw(volume unpublish), $name, '--node', $node, '--if-needed'], key => key_file($storeid),
+        if_in_use => "Run `curve volume detach $name` on node $node.");
 }
 
 # Curve refuses this while the device is open.
@@ -364,9 +379,16 @@ sub put_link {
     symlink($target, $link) or $!{EEXIST} or die "Curve: $link cannot be created: $!\n";
 }
 
+# A template that has come back from the trash, or whose deletion was cut off, lacks its snapshot.
+sub renew_template {
+    my ($storeid, $name) = @_;
+    as_project($storeid, qw(snapshot create --if-needed), $name) if $name =~ /\@$TEMPLATE_SNAPSHOT\z/;
+}
+
 sub activate_volume {
     my ($class, $storeid, $scfg, $volname, $snapname) = @_;
     my ($name, $node) = (content_name($storeid, $scfg, $volname, $snapname), this_node());
+    renew_template($storeid, $name);
     my $uses = uses_of($storeid, $name);
     my %is_current = map { $_->{attachment_id} => 1 } @{ $uses->{attachments} };
     my @devices = @{ $uses->{devices} };
@@ -490,17 +512,31 @@ sub clone_image {
     my ($class, $scfg, $storeid, $volname, $vmid, $snapname) = @_;
     my $source = content_name($storeid, $scfg, $volname, $snapname);
     my $clone = $class->new_disk_name($storeid, $scfg, $vmid);
+    renew_template($storeid, $source);
     as_project($storeid, qw(volume clone), $source, volume_name($storeid, $scfg, $clone));
     return $clone;
+}
+
+# A policy's snapshots of a deleted volume would never expire. Like a policy, this spares one that
+# is attached or offered.
+sub goes_with_its_disk {
+    my ($snapshot) = @_;
+    return 1 if $snapshot->{name} =~ /@(?:$TEMPLATE_SNAPSHOT|$SNAPSHOT_PREFIX.+)\z/;
+    return $snapshot->{schedule} =~ /\Apolicy:/ && !$snapshot->{volume_deleted}
+        && !$snapshot->{attachment_count} && !@{ $snapshot->{offered_to} };
 }
 
 # The volume goes last, so that Proxmox still lists a disk whose deletion was cut off.
 sub free_image {
     my ($class, $storeid, $scfg, $volname) = @_;
     my $name = volume_name($storeid, $scfg, $volname);
-    release($storeid, $volname, $name, with_snapshots => 1) or return undef;
-    my @own = map { /\A(\Q$name\E@(?:$TEMPLATE_SNAPSHOT|$SNAPSHOT_PREFIX.+))\z/ }
-        map { $_->{name} } @{ as_project($storeid, qw(snapshot list), $name)->{snapshots} };
+    my $shown = curve([qw(volume show), $name], key => key_file($storeid), if_exists => 1)
+        or return undef;
+    die "Curve: '$name' is in mirror '$shown->{volume}{mirror}'. See: curve mirror disable --help\n"
+        if $shown->{volume}{mirror};
+    release($storeid, $volname, $name, with_snapshots => 1);
+    my @own = map { checked($_->{name}, 'snapshot name') } grep { goes_with_its_disk($_) }
+        @{ as_project($storeid, qw(snapshot list), $name)->{snapshots} };
     as_project($storeid, qw(snapshot delete --if-needed), @own) if @own;
     as_project($storeid, qw(volume delete --if-needed), $name);
     return undef;

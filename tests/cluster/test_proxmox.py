@@ -150,6 +150,29 @@ def test_disks_have_exact_sizes_and_others_volumes_stay_out(site):
     assert len(list(volumes.list())) == 4
 
 
+def test_a_disk_goes_with_the_snapshots_of_its_policy(site):
+    disk, policies = site.a.allocate(100), site.root.policies()
+    site.cluster.curve(
+        "policy", "create", "daily", "--pool", "default", "--every", "1d", "--keep", "2"
+    )
+    try:
+        policies.run("daily")
+        eventually(lambda: snapshots(site))
+        site.a.call("vdisk_free", disk)
+    finally:
+        policies.delete("daily")
+    check_nothing_is_left(site)
+
+
+def test_a_template_works_without_its_snapshot(site):
+    write(site.a.activate(disk := site.a.allocate(100)), 1)
+    [template] = site.a.call("vdisk_create_base", disk)
+    site.root.snapshots().delete(f"{name_of(template)}@base")
+    assert reads(site.a.activate(site.a.call("vdisk_clone", template, 101)[0]), 1)
+    site.root.snapshots().delete(f"{name_of(template)}@base")
+    assert reads(site.a.activate(template), 1)
+
+
 def test_quotas_and_outages_reach_the_user(site):
     a, projects = site.a, site.root.projects()
     with contextlib.ExitStack() as stack:
@@ -160,7 +183,7 @@ def test_quotas_and_outages_reach_the_user(site):
         assert eventually(lambda: a.status()["total"]) == 8 * MIB
         stack.callback(site.cluster.signal, "metaserver-1", signal.SIGCONT)
         site.cluster.signal("metaserver-1", signal.SIGSTOP)
-        assert a.call("storage_info")[0][STORAGE]["active"] == 0
+        assert a.call("storage_info", STATUS_SECONDS=3)[0][STORAGE]["active"] == 0
         assert "did not end within 3 s. See: curve health" in a.last["warnings"]
     with refused("is missing. Install the package"):
         a.call("vdisk_list", STORAGE, PROGRAM="/nonexistent/curve")
@@ -184,6 +207,9 @@ def test_only_a_working_key_of_the_project_is_stored(site):
                 a.call("on_update_hook", STORAGE, "keyring", wrong)
         config.write_text(f"{before}curve: second\n\tcurve-project {PROJECT}\n\n")
         with refused(f"'{STORAGE}' has project '{PROJECT}' already"):
+            a.call("on_add_hook", "second", "keyring", key)
+        config.write_text(f"{before}curve: second\n\tcurve-pool fsat\n\n")
+        with refused("has no pool 'fsat'"):
             a.call("on_add_hook", "second", "keyring", key)
         config.write_text(f"{before}curve: second\n\tcurve-pool default\n\n")
         with refused("pvesm set second --keyring"):
@@ -223,7 +249,7 @@ def test_a_disk_is_taken_only_after_proxmox_has_moved_its_guest(site):
     with refused("no quorum"):
         b.activate(disk)
     (site.pve / "no-quorum").unlink()
-    with refused("is in use by"):
+    with refused(f"is in use by .* `curve volume detach {name_of(disk)}` on node {a.name}"):
         b.call("vdisk_free", disk)
     assert holders(site, disk) == {a.name}
     write(old, 2)
