@@ -7,6 +7,7 @@ from many threads, which may be green.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from typing import Any
 
@@ -66,6 +67,11 @@ class CurveDriver(driver.ManageableVD, driver.ManageableSnapshotsVD, driver.Base
         settings = self.configuration
         if not settings.curve_metaservers:
             raise exception.InvalidInput(reason="Set curve_metaservers in the backend's section.")
+        if not os.access(settings.curve_key_file, os.R_OK):
+            raise exception.InvalidInput(
+                reason=f"Cinder cannot read {settings.curve_key_file}. Correct curve_key_file, or "
+                "make Cinder's user the file's owner."
+            )
         self._curve = Command(
             settings.curve_metaservers,
             settings.curve_key_file,
@@ -78,6 +84,12 @@ class CurveDriver(driver.ManageableVD, driver.ManageableSnapshotsVD, driver.Base
     def check_for_setup_error(self) -> None:
         with reported():
             missing = set(self.configuration.curve_pools) - {each["name"] for each in self._pools()}
+            gateways = self._curve.run("gateway list")["gateways"]
+        if len(gateways) < 2:  # A host never learns of a gateway that joins after its attach.
+            raise exception.InvalidInput(
+                reason="Curve has fewer than two gateways, so one failure would stop the guests. "
+                "Run `curve join --gateway` on further hosts."
+            )
         if missing:
             raise exception.InvalidInput(
                 reason=f"Project '{self._volumes.project}' has no pool '{min(missing)}'. "

@@ -21,8 +21,15 @@ _OPTIONS = {
 
 
 def limits_of(qos_specs: Mapping[str, Any] | None) -> dict[str, int]:
-    """Has every limit, with 0 for none. Other keys may be meant for another driver."""
-    specs = qos_specs["specs"] if qos_specs and qos_specs["consumer"] != "front-end" else {}
+    """Has every limit, with 0 for none. With the consumer `both`, other keys are Nova's."""
+    consumer = qos_specs["consumer"] if qos_specs else "front-end"
+    specs = qos_specs["specs"] if qos_specs and consumer != "front-end" else {}
+    if consumer == "back-end" and (unknown := set(specs) - set(_OPTIONS)):
+        raise CurveError(
+            "invalid",
+            f"The volume type has the QoS spec {min(unknown)!r:.40}, which Curve cannot apply.",
+            f"Remove it with `openstack volume qos unset`. Curve knows {', '.join(_OPTIONS)}.",
+        )
     limits = {}
     for key, option in _OPTIONS.items():
         value = str(specs.get(key, 0)).strip()

@@ -178,7 +178,12 @@ class Volumes:
             raise CurveError("not_found", f"There is no volume '{name}'.", "See: curve volume list")
         obstacle = "" if self.cinder_id(volume) == volume_id else self.obstacle(volume)
         if volume["pool"] != pool:
-            obstacle = f"it is in pool '{volume['pool']}', not in '{pool}'"
+            raise CurveError(
+                "conflict",
+                f"Cinder cannot manage '{name}', because it is in pool '{volume['pool']}', "
+                f"not in '{pool}'.",
+                "Name that pool after the # of the host.",
+            )
         if obstacle:
             raise CurveError("conflict", f"Cinder cannot manage '{name}', because {obstacle}.")
         return volume

@@ -176,6 +176,8 @@ def test_text_stays_text(user, site, tmp_path):
 
     odd = user.new_type({"total_iops_sec": f"1 {text}"})
     assert "not a whole number" in user.cause(user.create("error", volume_type=odd), "error")
+    odd = user.new_type({"total_iops": "5000"})
+    assert "cannot apply" in user.cause(user.create("error", volume_type=odd), "error")
     body = {"volume": {"host": "cloud@curve#default", "ref": {"source-name": text}}}
     managed = user.call("POST", "manageable_volumes", body)["volume"]["id"]
     assert "no valid source-name" in user.cause(managed, "error")
