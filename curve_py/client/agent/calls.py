@@ -7,10 +7,11 @@ from pathlib import Path
 import grpc
 
 from curve_py.base import clock
+from curve_py.base.chart import by_place
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.errors import UnavailableError
 from curve_py.service.connection_options import channel_options
-from curve_py.service.rpc_errors import from_rpc_error
+from curve_py.service.rpc_errors import from_rpc_error, is_answer
 
 # An attach waits for the fence on every copyset (R12), and for the device. The client waits longer
 # than the agent waits for the metaservers, so that it receives the agent's error.
@@ -33,6 +34,13 @@ class Attempts:
     def pause_after(self, error: grpc.RpcError) -> float:
         """Returns the pause before the next attempt, in seconds, or raises CurveError."""
         failure = from_rpc_error(error, f"The node agent at {self._socket}")
-        if not isinstance(failure, UnavailableError) or clock.monotonic() > self._deadline:
+        if not isinstance(failure, UnavailableError):
             raise failure from None
-        return _PAUSE_SECONDS
+        if clock.monotonic() <= self._deadline:
+            return _PAUSE_SECONDS
+        if is_answer(error) or failure.remedy:
+            raise failure from None
+        remedy = by_place(
+            "See: systemctl status curve-agent", "Check the agent's Pod on this node."
+        )
+        raise UnavailableError(failure.message, remedy) from None

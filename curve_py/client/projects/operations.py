@@ -53,7 +53,8 @@ def get_own() -> Operation[ProjectInfo]:
     key = yield Rpc("GetOwnKey", keys_pb2.GetOwnKeyRequest())
     if not key.project:
         raise InvalidError(
-            "No project is named, and your key has none.", "Name one from `curve project list`."
+            "No project is named, and your key has none.",
+            "Name one from `curve project list`, or use a key that was created with --project.",
         )
     return (yield from get(key.project))
 

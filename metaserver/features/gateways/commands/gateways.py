@@ -28,7 +28,7 @@ EXPORTS_MAX = 256  # of one gateway, active and standby together
 PATHS_MAX = 4
 PATHS_WANTED = 2  # of an export whose gateways were not named
 START_ONE = by_place(
-    "Run `curve join --gateway` on a host.",
+    "Start a stopped gateway, or run `curve join --gateway` on a host.",
     "Check the chart's value gateways.enabled, and the gateways' Pods.",
 )
 
