@@ -19,7 +19,7 @@ from metaserver.domain.results import Done, RefusedError
 from metaserver.features.members import commands as rules
 from metaserver.features.members.commands import SetRoster
 from metaserver.features.members.member_list import MemberList
-from metaserver.features.members.records import Member, MemberView, Roster
+from metaserver.features.members.records import Member, MemberView, Roster, staying_ids
 from metaserver.service.passes import Pace, on_change, repeat
 from metaserver.service.replicator import Replicator
 
@@ -97,7 +97,7 @@ class Membership:
         views = await self._ask(members)
         status = self._node.status()
         # The leader is up, even if it is too busy to answer its own call in time.
-        configured_ids = tuple(rules.staying_ids(self._listed.configured))
+        configured_ids = tuple(staying_ids(self._listed.configured))
         views.setdefault(self._listed.node_id, MemberView(configured_ids, status.contradicted))
         voters = set(status.voters)
         up = {node_id for node_id, view in views.items() if not view.contradicted}
@@ -142,7 +142,7 @@ class Membership:
 
     async def _adopt_edit(self) -> None:
         configured = self._listed.configured
-        wanted = rules.staying_ids(configured)
+        wanted = staying_ids(configured)
         while (roster := self._replicator.state.roster) and rules.is_edited(roster, configured):
             survey = await self._survey()
             if survey.roster != roster:

@@ -17,6 +17,7 @@ def start(config_file: str) -> None:
     from cinder.common import config
     from cinder.db import migration
     from cinder.volume import configuration, manager
+
     from curve_cinder.driver import CurveDriver
 
     config.CONF(["--config-file", config_file], project="cinder")
