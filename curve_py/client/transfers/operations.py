@@ -149,12 +149,12 @@ def load(
     request: meta_pb2.LoadVolumeRequest,
     mark: Callable[[TransferInfo], Operation[None]] | None = None,
 ) -> Operation[VolumeInfo]:
-    """Waits briefly until a worker has opened the source, so that a mistake fails this call. If no
-    worker has the load yet, `mark` protects the source from deleters that do not ask this cluster.
+    """Waits briefly until a worker has opened the source, so that a mistake fails this call. Until
+    then, `mark` protects the source from deleters that do not ask this cluster.
     """
     volume = volume_info((yield Rpc("LoadVolume", request, FENCE_SECONDS)))
     _warn_if_padded(request, volume)
-    if mark and volume.load_id and (first := (yield from get(volume.load_id))).state == "queued":
+    if mark and volume.load_id and not has_ended(first := (yield from get(volume.load_id))):
         yield from mark(first)
         if has_ended(then := (yield from get(volume.load_id))):
             yield from mark(then)
