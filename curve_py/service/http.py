@@ -32,6 +32,8 @@ from curve_py.parsing.addresses import split_address
 from curve_py.service.acceptor import Acceptor, OwnCertificates, bound_socket
 
 _GRACE_SECONDS = 2  # for answers under way when it ends
+# Longer than clients and proxies keep an idle connection, so that no request meets its closing.
+_KEEP_ALIVE_SECONDS = 100
 _RETRY_SECONDS = 2
 _PLAIN_PATHS = ("/metrics", "/healthz", "/readyz", "/join")  # joining has its own encryption
 _NEEDS_TLS = {
@@ -126,6 +128,7 @@ class HttpPort:
             access_log=False,
             lifespan="off",
             date_header=False,
+            timeout_keep_alive=_KEEP_ALIVE_SECONDS,
             timeout_graceful_shutdown=_GRACE_SECONDS,  # who does not read holds up nobody
         )
         config.load()
