@@ -20,6 +20,7 @@ from kube_operator.servers.snapshot import Snapshot
 
 SEEDS = [int(each) for each in os.environ.get("OPERATOR_SEEDS", "").split()] or [
     *range(20),
+    97,
     106,
     131,
     674,
@@ -79,4 +80,4 @@ def without_the_leaving(self, holder, stopping, _, take_turn=Metaservers.take_tu
 def test_the_sequences_catch_a_deliberate_bug(bug, plot, complaint, monkeypatch):
     monkeypatch.setattr(*bug)
     with pytest.raises(AssertionError, match=complaint):
-        play(plot, range(40), monkeypatch)
+        play(plot, range(100), monkeypatch)
