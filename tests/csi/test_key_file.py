@@ -46,7 +46,7 @@ def test_a_new_volume_is_encrypted_unless_a_writer_comes_between(make_node, monk
         for name in ("new", "published"):
             with pytest.raises(UnsupportedError, match="header is there"):
                 attach.run(name, key_file=key_file, steal=name == "published", dir=home)
-            with root.volumes().open(name, raw=True) as volume:
+            with root.volumes().open(name, raw=True, steal=name == "published") as volume:
                 assert volume.read(0, 512).startswith(b"LUKS")
 
         def after_a_writer(*arguments, real=attach.attach_device, **keywords):
