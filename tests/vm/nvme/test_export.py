@@ -131,7 +131,7 @@ def test_a_host_waits_for_an_export_to_return(bed, volume, host):
 def test_a_fenced_export_refuses_writes(bed, volume, host, disk):
     disk.check_round_trip()
     data = os.urandom(4096)
-    with bed.cluster.volumes().open(volume) as successor:
+    with bed.cluster.volumes().open(volume, steal=True) as successor:
         successor.write(0, data)
         with pytest.raises(programs.FailedError, match="Invalid exchange"):
             disk.write(bytes(4096))
