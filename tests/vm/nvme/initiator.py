@@ -41,6 +41,7 @@ _ROUTINE = (
 # What the kernel says when a target goes away and comes back.
 RECONNECTION = (
     r"starting error recovery|Reconnecting in|Failed reconnect attempt|Successfully reconnected"
+    r"|Failed to get ANA log: -4"  # EINTR: the connection ended while the kernel read that log
     r"|failed to connect socket|failed to send request|receive failed|no usable path - requeuing"
     r"|failed nvme_keep_alive_end_io|long keepalive RTT|submit_bio: \d+ callbacks suppressed"
     r"|Property Set error: 880, offset 0x14"  # the shutdown of a controller without a connection
